@@ -115,6 +115,7 @@ nav:
       - The scheduler: internals/scheduler.md
       - Layers, locks and glossary: internals/design.md
       - Mesh protocol: internals/protocol.md
+      - Mesh membership: internals/membership.md
       - x86-64 and arm64: internals/processors.md
       - Design decisions: internals/decisions/
       - Report a vulnerability: ../SECURITY.md

@@ -419,6 +419,13 @@ enum gv_err gv_gossip_hello_encode(const struct gv_gossip_hello *hello, uint8_t 
     message.version = gv_record_text(hello->version);
     message.ready = hello->ready;
     message.left = hello->left;
+    struct gv_seed_ids seed_ids = hello->seed_ids;
+    message.seeds = seed_ids.ids;
+    message.n_seeds = seed_ids.count;
+    message.started_ms = hello->started_ms;
+    message.wall_ms = hello->wall_ms;
+    message.uptime_ms = hello->uptime_ms;
+    message.synced = hello->synced;
     put_keys(hello->identity, hello->signature, &message.identity, &message.signature);
     if (mesh__hello__get_packed_size(&message) > room) {
         return GV_ETOOBIG;
@@ -452,8 +459,15 @@ enum gv_err gv_gossip_hello_decode(struct gv_slice bytes, struct gv_gossip_hello
                                           .protocol_max = message->protocol_max,
                                           .features = message->features,
                                           .gossip_addr = gv_codec_addr_in(message->gossip),
+                                          .started_ms = message->started_ms,
+                                          .wall_ms = message->wall_ms,
+                                          .uptime_ms = message->uptime_ms,
+                                          .synced = message->synced != 0,
                                           .ready = message->ready != 0,
                                           .left = message->left != 0};
+        for (size_t i = 0; i < message->n_seeds && i < GV_SEED_IDS_MAX; i++) {
+            hello->seed_ids.ids[hello->seed_ids.count++] = message->seeds[i];
+        }
         text_in(message->node, hello->node, sizeof hello->node);
         text_in(message->cluster_id, hello->cluster_id, sizeof hello->cluster_id);
         text_in(message->http_url, hello->http_url, sizeof hello->http_url);

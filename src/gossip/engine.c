@@ -91,6 +91,9 @@ static const struct gv_membership_events membership_events = {
     .on_restarted = on_restarted,
     .on_removed = on_removed,
     .on_refuted = on_refuted,
+    .on_adopted = gv_detours_forward_member,
+    .on_name_held = gv_anti_entropy_wait_for_name,
+    .is_watched_by_others = gv_detours_reaches,
     .on_session_opened = on_session_opened,
     .on_session_closed = on_session_closed,
     .on_disconnected = on_disconnected,
@@ -163,6 +166,7 @@ static void init_components(struct gv_gossip *gossip)
     gv_detector_init(gossip);
     gv_suspicion_init(gossip);
     gv_peer_manager_init(gossip);
+    gv_seed_list_init(gossip);
     gv_neighbours_init(gossip);
     gv_spanning_tree_init(gossip);
     gv_relay_init(gossip);
@@ -198,6 +202,7 @@ enum gv_err gv_gossip_new(const struct gv_gossip_options *options,
     made->store = *store;
     made->events = &membership_events;
     made->now.now_ms = now_ms;
+    made->started_at_ms = now_ms;
     gv_prng_init(&made->prng, options->seed);
     init_components(made);
     enum gv_err err = make_self(made);
@@ -223,7 +228,7 @@ void gv_gossip_free(struct gv_gossip *gossip)
     gv_snapshot_deinit(gossip);
     gv_replication_deinit(gossip);
     gv_relay_deinit(gossip);
-    gv_peer_manager_deinit(gossip);
+    gv_seed_list_deinit(gossip);
     gv_detector_deinit(gossip);
     gv_sessions_deinit(gossip);
     gv_members_deinit(gossip);
@@ -245,6 +250,11 @@ void gv_gossip_hello(const struct gv_gossip *gossip, struct gv_gossip_hello *hel
                                       .protocol_max = PROTOCOL_VERSION,
                                       .features = GV_FEATURES & ~gossip->options.features_off,
                                       .gossip_addr = self->gossip_addr,
+                                      .seed_ids = gossip->options.seed_ids,
+                                      .started_ms = gossip->options.incarnation,
+                                      .wall_ms = gossip->now.wall_ms,
+                                      .uptime_ms = gossip->now.now_ms - gossip->started_at_ms,
+                                      .synced = gossip->synced,
                                       .ready = self->ready,
                                       .left = self->status == GV_MEMBER_LEFT};
     memcpy(hello->node, self->name, sizeof hello->node);
@@ -275,6 +285,7 @@ static void end(struct gv_gossip *gossip)
     gv_relay_tick(gossip);
     gv_dissemination_tick(gossip);
     gv_peer_manager_tick(gossip);
+    gv_seed_list_tick(gossip);
     gv_replication_flush(gossip, false);
     gv_replication_feed_all(gossip);
 }
@@ -282,6 +293,7 @@ static void end(struct gv_gossip *gossip)
 void gv_gossip_tick(struct gv_gossip *gossip, struct gv_now now)
 {
     begin(gossip, now);
+    gv_members_redate_self(gossip);
     gv_detector_tick(gossip);
     gv_snapshot_tick(gossip);
     gv_anti_entropy_tick(gossip);
@@ -328,6 +340,7 @@ uint64_t gv_gossip_wake_at(const struct gv_gossip *gossip)
     at = least(at, gv_pull_wake_at(gossip));
     at = least(at, gv_dissemination_wake_at(gossip));
     at = least(at, gv_peer_manager_wake_at(gossip));
+    at = least(at, gv_seed_list_wake_at(gossip));
     at = least(at, gv_anti_entropy_wake_at(gossip));
     at = least(at, gv_log_gc_wake_at(gossip));
     return least(at, gv_own_records_wake_at(gossip));

@@ -8,6 +8,7 @@
 #ifndef GV_GOSSIP_EVENTS_H
 #define GV_GOSSIP_EVENTS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct gv_gossip;
@@ -27,6 +28,12 @@ struct gv_membership_events {
     void (*on_removed)(struct gv_gossip *gossip, struct gv_peer *peer);
     /** This node has raised its incarnation. */
     void (*on_refuted)(struct gv_gossip *gossip);
+    /** Another node's record of the member has replaced ours. */
+    void (*on_adopted)(struct gv_gossip *gossip, const struct gv_peer *peer);
+    /** The cluster has another start of a node under this node's name. */
+    void (*on_name_held)(struct gv_gossip *gossip);
+    /** A probe of the member has failed. Is that to be expected, and do others reach it? */
+    bool (*is_watched_by_others)(const struct gv_peer *peer);
 
     void (*on_session_opened)(struct gv_gossip *gossip, struct gv_peer_session *session);
     /** The session is out of the table, and about to be freed. */

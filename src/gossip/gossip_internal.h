@@ -8,16 +8,21 @@
  *     membership/members.h          the members, and how their records merge
  *     membership/member_auth.h      signatures of member records
  *     membership/detector.h         failure detector: SWIM with Lifeguard
+ *     membership/round_trip.h       timeouts that follow the measured round trip
  *     membership/suspicion.h        from an unanswered probe to a death
  *     membership/dissemination.h    how changed member records spread
  *     membership/clock_check.h      whose clock is wrong, and what was refused because of it
  *     membership/clock_vote.h       the cluster's time, for a node whose clock is wrong
  *
  *     overlay/sessions.h            the open sessions
- *     overlay/peer_manager.h        whom to connect to, and when
+ *     overlay/peer_manager.h        which members to connect to, and when
+ *     overlay/seed_list.h           the same for the addresses of the seeds
+ *     overlay/strangers.h           whether the node that answers is one of this cluster
+ *     overlay/duplicates.h          two running nodes with one name
  *     overlay/neighbours.h          the topology: everybody, or 8 to 12 neighbours
  *     overlay/spanning_tree.h       the sessions over which new data goes at once
  *     overlay/relay.h               data of other nodes: forwarded, announced and served
+ *     overlay/detours.h             the way around a missing link in a small mesh
  *     overlay/pull.h                requests for what this node lacks
  *
  *     replication/replication.h     operation logs: batches, ranges, gaps
@@ -53,13 +58,18 @@
 #include "gossip/membership/dissemination.h"
 #include "gossip/membership/member_auth.h"
 #include "gossip/membership/members.h"
+#include "gossip/membership/round_trip.h"
 #include "gossip/membership/suspicion.h"
+#include "gossip/overlay/detours.h"
+#include "gossip/overlay/duplicates.h"
 #include "gossip/overlay/neighbours.h"
 #include "gossip/overlay/peer_manager.h"
 #include "gossip/overlay/pull.h"
 #include "gossip/overlay/relay.h"
+#include "gossip/overlay/seed_list.h"
 #include "gossip/overlay/sessions.h"
 #include "gossip/overlay/spanning_tree.h"
+#include "gossip/overlay/strangers.h"
 #include "gossip/records/node_store.h"
 #include "gossip/records/own_list.h"
 #include "gossip/records/own_records.h"
@@ -75,7 +85,8 @@
 #include "grapevine/base/prng.h"
 
 #define GV_NEVER_MS UINT64_MAX
-#define GV_FEATURES ((uint64_t)MESH__FEATURE__TYPED_RECORDS) /* of this version */
+#define GV_FEATURES                                                                                \
+    ((uint64_t)MESH__FEATURE__TYPED_RECORDS | MESH__FEATURE__DETOURS) /* of this version */
 
 /* A member, and what this node has to do with it. */
 struct gv_peer {
@@ -86,11 +97,13 @@ struct gv_peer {
 
     struct gv_suspicion_peer suspicion;
     struct gv_detector_peer detector;
+    struct gv_round_trip_peer round_trip;
     struct gv_dissemination_peer dissemination;
     struct gv_member_auth_peer member_auth;
     struct gv_clock_check_peer clock_check;
     struct gv_peer_manager_peer manager;
     struct gv_neighbours_peer neighbours;
+    struct gv_detours_peer detours;
     struct gv_pull_peer pull;
     struct gv_node_store_peer records; /* overlay/ reads its `sequence` and `round` */
     struct gv_worker_list list;        /* the reconciler's; not known if the member is gone */
@@ -113,6 +126,7 @@ struct gv_peer_session {
     struct gv_neighbours_session neighbours;
     struct gv_spanning_tree_session tree;
     struct gv_relay_session relay;
+    struct gv_detours_session detours;
     struct gv_replication_session replication;
     struct gv_snapshot_session snapshot;
     struct gv_clock_reading clock;
@@ -127,6 +141,7 @@ struct gv_gossip {
     const struct gv_membership_events *events; /* static */
     struct gv_gossip_counters counters;
     struct gv_prng prng;
+    uint64_t started_at_ms;
     struct gv_now now;        /* of the present event */
     struct gv_arena unpacked; /* the message that came in */
     struct gv_arena scratch;  /* the message that is being made; reset before each one */
@@ -152,9 +167,12 @@ struct gv_gossip {
     struct gv_clock_vote clock_vote;
     struct gv_sessions sessions;
     struct gv_peer_manager peer_manager;
+    struct gv_seed_list seed_list;
+    struct gv_duplicates duplicates;
     struct gv_neighbours neighbours;
     struct gv_spanning_tree tree;
     struct gv_batch_relay relay;
+    struct gv_detours detours;
     struct gv_pull pull;
     struct gv_replication replication;
     struct gv_snapshot snapshot;
@@ -180,6 +198,12 @@ static inline uint32_t gv_members_count(const struct gv_gossip *gossip)
 static inline struct gv_peer *gv_members_at(const struct gv_gossip *gossip, uint32_t i)
 {
     return gossip->members.list[i];
+}
+
+/** The member of that name, or NULL. */
+static inline struct gv_peer *gv_members_find(const struct gv_gossip *gossip, const char *name)
+{
+    return gv_map_find(&gossip->members.by_name, gv_slice_text(name));
 }
 
 /** Sessions are numbered by age, until one is closed. */

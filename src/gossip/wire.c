@@ -176,3 +176,10 @@ void gv_wire_datagram(struct gv_gossip *gossip, const struct gv_peer *to,
         gv_wire_effect(gossip, &effect);
     }
 }
+
+void gv_wire_dial(struct gv_gossip *gossip, const struct gv_addr *addr, const char *node)
+{
+    struct gv_effect effect = {.kind = GV_EFFECT_CONNECT, .addr = *addr, .reason = ""};
+    (void)gv_slice_copy_text(gv_slice_text(node), effect.node, sizeof effect.node);
+    gv_wire_effect(gossip, &effect);
+}

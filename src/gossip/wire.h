@@ -55,6 +55,9 @@ bool gv_wire_next_effect(struct gv_gossip *gossip, struct gv_effect *effect);
 void gv_wire_log(struct gv_gossip *gossip, enum gv_log_level level, const char *event,
                  const char *node);
 
+/** Have the shell connect to `addr`, where `node` is expected; "" any node. */
+void gv_wire_dial(struct gv_gossip *gossip, const struct gv_addr *addr, const char *node);
+
 /** Send a message to one session. */
 void gv_wire_send(struct gv_gossip *gossip, struct gv_peer_session *session,
                   Mesh__Message *message);

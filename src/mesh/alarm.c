@@ -60,7 +60,7 @@ static uint64_t sum_watched(const struct gv_mesh *mesh, enum gv_alarm alarm)
         return gossip->malformed + own->frames_broken;
     case GV_ALARM_PEERS_REFUSED:
         return own->refused_cluster + own->refused_block + own->refused_protocol +
-               own->refused_key + own->refused_handshake;
+               own->refused_key + own->refused_clock + own->refused_handshake;
     case GV_ALARM_DATAGRAMS_DROPPED:
         return own->packets_unsealed + own->packets_replayed + own->packets_unsent;
     case GV_ALARM_STATE_UNWRITTEN:

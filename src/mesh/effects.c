@@ -15,10 +15,16 @@
 static void report_conflict(struct gv_mesh *mesh, const struct gv_effect *effect)
 {
     char addr[GV_ADDR_TEXT_BYTES];
-    /* Event: Another node has this node's name, so this one ends. Give each its own --node-name. */
+    bool is_copy = strcmp(effect->reason, GV_CONFLICT_COPY) == 0;
+    /* Event: Another node has this node's name, so this one ends. Give each its own --node-name. On
+     * a cloned machine, also empty --state-dir. */
     gv_log(GV_LOG_ERROR, "mesh.conflict", GV_STR("name", mesh->node),
            GV_STR("other", gv_addr_format(&effect->addr, addr)),
-           GV_STR("advice", "this name is another node's; use --node-name"));
+           GV_STR("advice",
+                  is_copy
+                      ? "this node is a copy of one that is running, with its name and its state: "
+                        "change the hostname or use --node-name, and empty --state-dir"
+                      : "this name is another node's; use --node-name"));
     if (mesh->options.events.on_conflict != NULL) {
         mesh->options.events.on_conflict(mesh->options.owner, &effect->addr);
     }
@@ -37,10 +43,13 @@ static void become_synced(struct gv_mesh *mesh)
     if (mesh->counters.sessions_opened == 0 && mesh->options.config->seeds.count > 0) {
         /* Event: The node has seeds, but has reached no other node. It serves alone and keeps
          * trying. */
-        gv_log(GV_LOG_WARN, "mesh.alone", GV_UINT("seeds", mesh->options.config->seeds.count),
-               GV_STR("advice",
-                      "no other node took us in; is the mesh port open, TCP and UDP? We go "
-                      "on alone and keep trying"));
+        gv_log(
+            GV_LOG_WARN, "mesh.alone", GV_UINT("seeds", mesh->options.config->seeds.count),
+            GV_STR("advice",
+                   mesh->counters.refused_clock > 0
+                       ? "this clock and that of a peer differ by more than a day; see mesh.refused"
+                       : "no other node took us in; is the mesh port open, TCP and UDP? We go "
+                         "on alone and keep trying"));
     }
     if (mesh->options.events.on_synced != NULL) {
         mesh->options.events.on_synced(mesh->options.owner);

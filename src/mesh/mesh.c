@@ -174,6 +174,11 @@ static enum gv_err open_engine(struct gv_mesh *mesh)
                                             mesh->enabled && gv_config_has_seeds(config),
                                         .sync_timeout_ms = (uint32_t)config->mesh_sync_timeout_ms};
     gv_random_bytes(&options.seed, sizeof options.seed);
+    options.seed_ids = gv_seeds_identify(config);
+    if (config->router_selector.count > 0) {
+        /* The same selector finds other pods in another namespace, so it has an id of its own. */
+        gv_seed_ids_add(&options.seed_ids, gv_slice_of(&mesh->boot_id, sizeof mesh->boot_id), true);
+    }
     if (mesh->enabled) {
         options.signer = (struct gv_gossip_signer){.owner = mesh, .sign = sign, .verify = verify};
         memcpy(options.signer.identity, gv_identity_public(mesh->identity), GV_IDENTITY_BYTES);

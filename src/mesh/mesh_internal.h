@@ -470,8 +470,9 @@ void gv_saved_state_close(struct gv_mesh *mesh);
 /** The incarnation to start with: above the saved one, and at least the wall clock. The next save
  * writes it. */
 uint64_t gv_saved_state_incarnation(struct gv_mesh *mesh, uint64_t wall_ms);
-/** Members known at the last write: up to `room` addresses. */
-size_t gv_saved_state_members(const struct gv_mesh *mesh, struct gv_addr *addrs, size_t room);
+/** Members known at the last write: up to `room`. */
+size_t gv_saved_state_members(const struct gv_mesh *mesh, struct gv_gossip_seed *members,
+                              size_t room);
 /** Save the present state, when it differs and the last write is some seconds old. */
 void gv_saved_state_save(struct gv_mesh *mesh);
 
@@ -534,6 +535,8 @@ struct gv_seed_name {
 
 GV_MUST_USE enum gv_err gv_seeds_open(struct gv_mesh *mesh);
 void gv_seeds_close(struct gv_seeds *seeds); /* NULL is fine */
+/** The ids of the seeds in the options, whichever way they are spelled. Pure. */
+struct gv_seed_ids gv_seeds_identify(const struct gv_config *config);
 /** Read one seed. Errors: GV_EINVAL. Pure. */
 GV_MUST_USE enum gv_err gv_seed_parse(struct gv_slice text, uint16_t default_port,
                                       struct gv_seed_name *seed);

@@ -257,18 +257,20 @@ static void the_other_members_are_saved_at_most_every_five_seconds(void)
 
 static void saved_members_are_kept_until_others_are_known(void)
 {
-    struct gv_addr addrs[3] = {{.port = 0}};
+    struct gv_gossip_seed members[3] = {{.node = ""}};
     prepare_saving();
     a.config.enable_mesh = 0; /* so it does not call them */
     write_state_file("mesh.state", "grapevine-mesh 1\nmember 127.0.0.1:1 b\nmember nonsense c\n"
                                    "of a later version\nmember 127.0.0.1:2\n");
     start(&a);
     restart(&a);
-    CU_ASSERT_EQUAL(gv_saved_state_members(a.mesh, addrs, 1), 1);
-    CU_ASSERT_EQUAL(addrs[0].port, 1);
-    CU_ASSERT_EQUAL(addrs[1].port, 0);
-    CU_ASSERT_EQUAL(gv_saved_state_members(a.mesh, addrs, 3), 2);
-    CU_ASSERT_EQUAL(addrs[1].port, 2);
+    CU_ASSERT_EQUAL(gv_saved_state_members(a.mesh, members, 1), 1);
+    CU_ASSERT_EQUAL(members[0].addr.port, 1);
+    CU_ASSERT_EQUAL(members[1].addr.port, 0);
+    CU_ASSERT_EQUAL(gv_saved_state_members(a.mesh, members, 3), 2);
+    CU_ASSERT_EQUAL(members[1].addr.port, 2);
+    CU_ASSERT_STRING_EQUAL(members[0].node, "b");
+    CU_ASSERT_STRING_EQUAL(members[1].node, "");
     end();
 }
 

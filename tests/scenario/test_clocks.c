@@ -26,10 +26,10 @@ static void operations_of_a_fast_clock_are_refused_until_it_is_right(void)
     world->nodes[0].skew_ms = HOUR_MS;
     world_run(world, 3000);
     uint64_t refused_print = world_publish(world, 0, 0, 1);
-    uint64_t accepted_print = world_publish(world, 1, 0, 1);
+    uint64_t accepted_print = world_publish(world, 1, 2, 1); /* the prints may be equal */
     world_run(world, 3000);
-    CU_ASSERT_EQUAL(depth_at(world, 0, 0, accepted_print), 1);
-    CU_ASSERT_EQUAL(depth_at(world, 2, 0, accepted_print), 1);
+    CU_ASSERT_EQUAL(depth_at(world, 0, 2, accepted_print), 1);
+    CU_ASSERT_EQUAL(depth_at(world, 2, 2, accepted_print), 1);
     CU_ASSERT_EQUAL(depth_at(world, 2, 0, refused_print), 0);
     for (uint32_t i = 1; i < 3; i++) {
         struct gv_member fast = member_at(world, i, 0);

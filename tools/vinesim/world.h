@@ -55,6 +55,7 @@ struct world_options {
     double corrupt;     /* share of datagrams, frames and handshakes that get flipped bits */
     bool is_strict;     /* a false death is a violation even after loss or a pause */
     bool knows_few;     /* a node has two seeds, not all nodes */
+    bool gets_no_seeds; /* the user calls gv_gossip_seeds() after each start */
     uint32_t worker_blocks;                /* capacity of a worker in a trie [1,000,000] */
     const struct world_workload *workload; /* borrowed; NULL: none */
     FILE *trace; /* receives every trace line; NULL: only the last lines are kept */

@@ -153,6 +153,10 @@ enum gv_effect_kind {
     GV_EFFECT_LOG       /* reason (name of the event), node (whom it is about), level: log it */
 };
 
+/* The reasons of GV_EFFECT_CONFLICT. A copy also has the other node's key. */
+#define GV_CONFLICT_NAME "name"
+#define GV_CONFLICT_COPY "copy"
+
 struct gv_effect {
     enum gv_effect_kind kind;
     uint64_t session;
@@ -195,7 +199,7 @@ struct gv_gossip_signer {
 
 struct gv_gossip_detector {
     uint32_t probe_interval_ms;
-    uint32_t probe_timeout_ms; /* at least; longer when three round trips take longer */
+    uint32_t probe_timeout_ms; /* at least; longer when two round trips take longer */
     uint32_t suspicion_ms;     /* from suspicion to death, only when the process is gone */
     uint32_t silence_ms;       /* otherwise: from the first unanswered probe to death */
     uint32_t grows_from;       /* members; beyond, both grow with the logarithm of their number */
@@ -219,6 +223,18 @@ extern const struct gv_gossip_detector gv_gossip_detector_default;
 /* ---- set-up ------------------------------------------------------------------------------------
  */
 
+/* The seeds in a node's options, as they are written there. They tell clusters apart. */
+/* Limit of clusters: Seeds that two nodes compare to tell whether they are of one cluster. Beyond:
+ * Nodes with the same seeds compare the same ones. */
+#define GV_SEED_IDS_MAX 32
+struct gv_seed_ids {
+    uint64_t ids[GV_SEED_IDS_MAX];
+    uint32_t count;
+};
+
+/** Add a seed. `is_name`: what it leads to changes, unlike with an address. */
+void gv_seed_ids_add(struct gv_seed_ids *ids, struct gv_slice text, bool is_name);
+
 struct gv_gossip_options {
     char node[GV_NODE_NAME_MAX];
     char cluster_id[GV_MESH_ID_MAX];
@@ -231,6 +247,7 @@ struct gv_gossip_options {
     char version[24];
     uint64_t seed; /* of the engine's own random numbers */
     struct gv_gossip_signer signer;
+    struct gv_seed_ids seed_ids;
     bool expects_seeds;    /* gv_gossip_seeds() will be called: the node is not alone before */
     uint64_t features_off; /* not announced, so that a simulator can have nodes of old releases */
     const struct gv_gossip_detector *detector; /* copied; NULL: gv_gossip_detector_default */
@@ -288,7 +305,11 @@ struct gv_gossip_hello {
     struct gv_addr gossip_addr;
     char http_url[128];
     char version[24];
-    bool ready, left;
+    struct gv_seed_ids seed_ids;
+    uint64_t started_ms; /* its first incarnation since it started; 0: not told */
+    uint64_t wall_ms;    /* 0: not told */
+    uint64_t uptime_ms;
+    bool synced, ready, left;
     /* These make the peer's own record complete. The shell has checked that the peer has this key.
      */
     uint8_t identity[GV_GOSSIP_IDENTITY_BYTES];
@@ -313,12 +334,41 @@ void gv_gossip_tick(struct gv_gossip *gossip, struct gv_now now);
 /** When the next tick is due, in engine time. It changes with every event. */
 uint64_t gv_gossip_wake_at(const struct gv_gossip *gossip);
 
-/** The addresses that the seeds resolve to now. They replace the last list. */
-void gv_gossip_seeds(struct gv_gossip *gossip, const struct gv_addr *addrs, size_t count,
+/* Limit of clusters: Addresses of seeds. Beyond: Further ones are not dialed. */
+#define GV_GOSSIP_SEEDS_MAX 256
+
+/* How far an address can be trusted to lead to this node's cluster. */
+enum gv_seed_source {
+    GV_SEED_GIVEN = 0, /* by the operator, or by discovery, which is up to date */
+    GV_SEED_RESOLVED,  /* by DNS, which may be stale */
+    GV_SEED_REMEMBERED /* a member had it, or a name resolved to it, at an earlier time */
+};
+
+struct gv_gossip_seed {
+    struct gv_addr addr;
+    enum gv_seed_source source;
+    /* Who was at a remembered address; "" and zeros if that is unknown. */
+    char node[GV_NODE_NAME_MAX];
+    uint8_t identity[GV_GOSSIP_IDENTITY_BYTES];
+};
+
+/** The addresses that the seeds lead to now, each once. They replace the last list. */
+void gv_gossip_seeds(struct gv_gossip *gossip, const struct gv_gossip_seed *given, size_t count,
                      struct gv_now now);
 
 /** Does it know no other member, although it has or expects seeds other than itself? */
 bool gv_gossip_is_alone(const struct gv_gossip *gossip);
+
+enum gv_screening {
+    GV_SCREENING_ADMIT = 0, /* go on with the handshake */
+    GV_SCREENING_STRANGER,  /* refuse it: it is of another cluster */
+    GV_SCREENING_NEEDLESS   /* hang up: it is this node, or connected already */
+};
+
+/** A node has answered at `hello->dialed`, and the handshake is not confirmed yet. Unless it is
+ * admitted the attempt has ended, and gv_gossip_closed() is not called for it. */
+enum gv_screening gv_gossip_screen(struct gv_gossip *gossip, const struct gv_gossip_hello *hello,
+                                   struct gv_now now);
 
 /** A session is open. `session`: a number that the shell never uses again. `outgoing`: we
  * connected. */

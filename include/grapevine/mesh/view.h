@@ -18,6 +18,8 @@
     X(refused_block, "peers refused: another block size")                                          \
     X(refused_protocol, "peers refused: no common protocol version")                               \
     X(refused_key, "peers refused: another key, or none")                                          \
+    X(refused_clock, "peers refused: the clocks differ by more than a day")                        \
+    X(refused_stranger, "peers refused: of another cluster, at an address that a member had")      \
     X(refused_handshake, "peers refused: a handshake that was malformed or took too long")         \
     X(packets_unsealed, "datagrams dropped: not from a member, forged or damaged")                 \
     X(packets_early, "datagrams dropped: from a member that was not known yet")                    \

@@ -11,6 +11,7 @@ static const char *find_difference(const struct gv_mesh_view *view)
            : counters->refused_cluster > 0       ? "--cluster-id"
            : counters->refused_block > 0         ? "--block-bytes"
            : counters->refused_key > 0           ? "--mesh-keyring"
+           : counters->refused_clock > 0         ? "time on the clock"
            : counters->refused_protocol > 0      ? "version of the mesh protocol"
                                                  : NULL;
 }

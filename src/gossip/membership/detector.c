@@ -170,17 +170,6 @@ static bool is_for_us(const struct gv_swim_probe *probe)
     return probe->asked_by[0] == '\0';
 }
 
-/* Three round trips, within limits; longer while this node seems to be slow. */
-static uint64_t probe_timeout_ms(const struct gv_gossip *gossip, const struct gv_peer *peer)
-{
-    uint64_t rtt_ms = (uint64_t)peer->member.rtt_us * 3 / 1000;
-    uint64_t least_ms = gossip->detector_options.probe_timeout_ms;
-    uint64_t most_ms = (uint64_t)gossip->detector_options.probe_interval_ms * 3 / 5;
-    uint64_t timeout_ms = rtt_ms > least_ms ? rtt_ms : least_ms;
-    return (timeout_ms < most_ms || most_ms < least_ms ? timeout_ms : most_ms) *
-           (1 + gossip->detector.health_score);
-}
-
 static void note_due(struct gv_gossip *gossip, const struct gv_swim_probe *probe)
 {
     uint64_t due_ms = probe->went_indirect || probe->fails_at_ms < probe->indirect_at_ms
@@ -207,16 +196,23 @@ static struct gv_swim_probe *start_probe(struct gv_gossip *gossip, struct gv_pee
     if (probe == NULL) {
         return NULL;
     }
-    uint64_t now_ms = gossip->now.now_ms;
-    uint64_t interval_ms = gossip->detector_options.probe_interval_ms;
     *probe = (struct gv_swim_probe){
-        .peer = peer, .number = ++detector->last_number, .sent_at_ms = now_ms};
-    probe->indirect_at_ms = now_ms + probe_timeout_ms(gossip, peer);
-    probe->fails_at_ms = now_ms + interval_ms * (1 + detector->health_score);
+        .peer = peer, .number = ++detector->last_number, .sent_at_ms = gossip->now.now_ms};
+    gv_round_trip_set_timeouts(gossip, probe, 1 + detector->health_score);
     note_due(gossip, probe);
     gossip->counters.probes_sent += 1;
     send_ping(gossip, peer, probe->number, NULL);
     return probe;
+}
+
+static void ask_by_session(struct gv_gossip *gossip, struct gv_swim_probe *probe)
+{
+    struct gv_peer *peer = probe->peer;
+    if (peer->session != NULL && gossip->detector_options.asks_by_session) {
+        probe->session_at_ms =
+            probe->session_at_ms != 0 ? probe->session_at_ms : gossip->now.now_ms;
+        send_ping(gossip, peer, probe->number, peer->session);
+    }
 }
 
 void gv_detector_probe_now(struct gv_gossip *gossip, struct gv_peer *peer)
@@ -226,8 +222,8 @@ void gv_detector_probe_now(struct gv_gossip *gossip, struct gv_peer *peer)
     }
     peer->detector.urgent_at_ms = gossip->now.now_ms;
     struct gv_swim_probe *probe = start_probe(gossip, peer);
-    if (probe != NULL && peer->session != NULL && gossip->detector_options.asks_by_session) {
-        send_ping(gossip, peer, probe->number, peer->session);
+    if (probe != NULL) {
+        ask_by_session(gossip, probe);
     }
 }
 
@@ -243,9 +239,7 @@ static void go_indirect(struct gv_gossip *gossip, struct gv_swim_probe *probe)
 {
     struct gv_peer *target = probe->peer;
     probe->went_indirect = true;
-    if (target->session != NULL && gossip->detector_options.asks_by_session) {
-        send_ping(gossip, target, probe->number, target->session);
-    }
+    ask_by_session(gossip, probe);
     if (!is_for_us(probe)) {
         report_to_asker(gossip, probe, MESH__PACKET_KIND__NACK);
         return;
@@ -266,11 +260,15 @@ static void go_indirect(struct gv_gossip *gossip, struct gv_swim_probe *probe)
 static void on_probe_failed(struct gv_gossip *gossip, struct gv_swim_probe *probe)
 {
     struct gv_peer *peer = probe->peer;
+    gv_round_trip_on_failure(gossip, probe);
     probe->peer = NULL;
     if (!is_for_us(probe)) {
         return;
     }
     gossip->counters.probes_failed += 1;
+    if (gossip->events->is_watched_by_others(peer)) {
+        return;
+    }
     bool heard_no_helper = probe->nacks_wanted > 0 && probe->nacks == 0;
     if (heard_no_helper && peer->member.status == GV_MEMBER_ALIVE) {
         raise_health_score(gossip); /* it may be this node that is cut off */
@@ -490,15 +488,6 @@ static void on_ping_request(struct gv_gossip *gossip, struct gv_peer *asker,
     }
 }
 
-/* A moving average of eight round trips. */
-static void note_rtt(struct gv_peer *peer, uint64_t rtt_ms)
-{
-    uint32_t sample_us = rtt_ms > 60000 ? 60000000 : (uint32_t)rtt_ms * 1000;
-    sample_us = sample_us == 0 ? 500 : sample_us; /* less than the clock's resolution */
-    uint32_t known_us = peer->member.rtt_us;
-    peer->member.rtt_us = known_us == 0 ? sample_us : (known_us * 7 + sample_us) / 8;
-}
-
 static struct gv_swim_probe *find_probe(struct gv_gossip *gossip, uint64_t number)
 {
     for (uint32_t i = 0; i < GV_PROBES_MAX; i++) {
@@ -510,14 +499,16 @@ static struct gv_swim_probe *find_probe(struct gv_gossip *gossip, uint64_t numbe
     return NULL;
 }
 
-static void on_ack(struct gv_gossip *gossip, struct gv_peer *from, const Mesh__Packet *ack)
+static void on_ack(struct gv_gossip *gossip, struct gv_peer *from,
+                   const struct gv_peer_session *over, const Mesh__Packet *ack)
 {
+    gv_round_trip_on_late_ack(gossip, from, over, ack->number);
     struct gv_swim_probe *probe = find_probe(gossip, ack->number);
     if (probe == NULL || strcmp(ack->target, probe->peer->member.name) != 0) {
         return;
     }
-    if (probe->peer == from && !probe->went_indirect) {
-        note_rtt(from, gossip->now.now_ms - probe->sent_at_ms);
+    if (probe->peer == from) {
+        gv_round_trip_on_ack(gossip, probe, over);
     }
     if (!is_for_us(probe)) {
         report_to_asker(gossip, probe, MESH__PACKET_KIND__ACK);
@@ -562,7 +553,7 @@ void gv_detector_on_packet(struct gv_gossip *gossip, struct gv_peer *from,
         answer(gossip, from, over, packet);
         break;
     case MESH__PACKET_KIND__ACK:
-        on_ack(gossip, from, packet);
+        on_ack(gossip, from, over, packet);
         break;
     case MESH__PACKET_KIND__PING_REQ:
         on_ping_request(gossip, from, packet);

@@ -21,6 +21,7 @@ struct gv_swim_probe {
     struct gv_peer *peer; /* borrowed: the target; NULL: this slot is free */
     uint64_t number;
     uint64_t sent_at_ms, indirect_at_ms, fails_at_ms;
+    uint64_t session_at_ms; /* when it was first sent over the session; 0: not */
     bool went_indirect;
     uint32_t nacks_wanted, nacks; /* helpers asked, and helpers that got no answer either */
     /* A probe on behalf of another node: */

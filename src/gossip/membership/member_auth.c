@@ -128,13 +128,26 @@ void gv_member_auth_take_over(struct gv_gossip *gossip, struct gv_peer *peer)
     gv_members_invalidate(gossip);
 }
 
-void gv_member_auth_reject(struct gv_gossip *gossip, const char *name, struct gv_peer *holder)
+void gv_member_auth_reject(struct gv_gossip *gossip, const char *name)
 {
     gossip->counters.forged += 1;
     gv_wire_log(gossip, GV_LOG_WARN, "mesh.forged", name);
-    if (holder != NULL && holder->session == NULL &&
+}
+
+void gv_member_auth_note_claim(struct gv_peer *holder, const struct gv_member *record)
+{
+    memcpy(holder->member_auth.claimant, record->identity, sizeof record->identity);
+}
+
+void gv_member_auth_reject_claim(struct gv_gossip *gossip, struct gv_peer *holder,
+                                 const struct gv_member *record)
+{
+    gv_member_auth_reject(gossip, record->name);
+    gv_member_auth_note_claim(holder, record);
+    if (holder->session == NULL &&
         gossip->now.now_ms - holder->member_auth.checked_at_ms >= CHECK_GAP_MS) {
         holder->member_auth.checked_at_ms = gossip->now.now_ms;
+        gv_peer_manager_trust_address(holder);
         gv_peer_manager_dial_once(gossip, holder);
     }
 }

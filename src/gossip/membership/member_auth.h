@@ -14,6 +14,7 @@ struct gv_peer;
 
 struct gv_member_auth_peer {
     uint64_t checked_at_ms; /* when it was last dialed because another key claimed its name */
+    uint8_t claimant[GV_GOSSIP_IDENTITY_BYTES]; /* the last such key */
 };
 
 /** Sign this node's own record. To be called after every change of it. */
@@ -37,10 +38,16 @@ bool gv_member_auth_may_take_over(const struct gv_gossip *gossip, const struct g
 /** The name passes to another key: forget everything that was known about its last holder. */
 void gv_member_auth_take_over(struct gv_gossip *gossip, struct gv_peer *peer);
 
-/**
- * Count and log a forged record. With `holder`, the member whose name was claimed, its address is
- * dialed to find out who runs there, unless a session with it is open.
- */
-void gv_member_auth_reject(struct gv_gossip *gossip, const char *name, struct gv_peer *holder);
+/** Count and log a forged record. */
+void gv_member_auth_reject(struct gv_gossip *gossip, const char *name);
+
+/** The same for a `record` that claims the name of `holder` with another key. The holder's address
+ * is dialed to find out who runs there, unless a session with it is open. */
+void gv_member_auth_reject_claim(struct gv_gossip *gossip, struct gv_peer *holder,
+                                 const struct gv_member *record);
+
+/** A `record` with the name of `holder` has come from within the cluster, so its key is no
+ * stranger's. */
+void gv_member_auth_note_claim(struct gv_peer *holder, const struct gv_member *record);
 
 #endif

@@ -42,11 +42,6 @@ uint32_t gv_members_index_of(const struct gv_gossip *gossip, const char *name)
                            &found);
 }
 
-struct gv_peer *gv_members_find(const struct gv_gossip *gossip, const char *name)
-{
-    return gv_map_find(&gossip->members.by_name, gv_slice_text(name));
-}
-
 struct gv_peer *gv_members_find_boot(const struct gv_gossip *gossip, uint64_t boot_id)
 {
     return gv_map_find(&gossip->members.by_boot, gv_slice_of(&boot_id, sizeof boot_id));
@@ -329,19 +324,36 @@ void gv_members_refute(struct gv_gossip *gossip, uint64_t above)
     gv_dissemination_send(gossip, gossip->self);
 }
 
+void gv_members_redate_self(struct gv_gossip *gossip)
+{
+    /* While it has sessions, others have accepted the incarnation, and it is the clock that has
+     * gone wrong. */
+    if (gv_sessions_count(gossip) == 0 && !gossip->leaving &&
+        !gv_members_is_incarnation_sane(gossip, gossip->self->member.incarnation)) {
+        gossip->options.incarnation = gossip->now.wall_ms;
+        gossip->self->member.incarnation = gossip->now.wall_ms;
+        gv_members_refute(gossip, 0);
+    }
+}
+
 /* A record of this node: refute it, or find out which other node uses our name. */
 static void merge_self(struct gv_gossip *gossip, const struct gv_member *record)
 {
     const struct gv_member *self = &gossip->self->member;
-    bool runs_elsewhere = record->status <= GV_MEMBER_SUSPECT && record->gossip_addr.family != 0 &&
-                          !gv_addr_equal(&record->gossip_addr, &self->gossip_addr);
-    /* A newcomer also has to look at an older record: another node may have had the name first. */
-    bool may_own_name = runs_elsewhere && !gossip->synced &&
-                        memcmp(record->identity, self->identity, sizeof self->identity) != 0;
-    if (gossip->leaving || (record->incarnation < self->incarnation && !may_own_name)) {
+    bool is_other_start = record->boot_id != self->boot_id;
+    bool is_running = record->status <= GV_MEMBER_SUSPECT && record->gossip_addr.family != 0;
+    bool is_older = record->incarnation < self->incarnation;
+    if (is_other_start && record->status != GV_MEMBER_LEFT) {
+        gossip->events->on_name_held(gossip);
+    }
+    /* An older record matters too, if it may be of the node that this one must give way to. */
+    bool may_own_name =
+        is_other_start && is_running &&
+        (!gossip->synced || memcmp(record->identity, self->identity, sizeof self->identity) == 0);
+    if (gossip->leaving || (is_older && !may_own_name)) {
         return;
     }
-    if (record->boot_id == self->boot_id) {
+    if (!is_other_start) {
         if (record->status != GV_MEMBER_ALIVE || record->incarnation > self->incarnation) {
             gossip->counters.refutations += 1;
             if (record->status == GV_MEMBER_SUSPECT) {
@@ -352,11 +364,11 @@ static void merge_self(struct gv_gossip *gossip, const struct gv_member *record)
         return;
     }
     if (!gv_member_auth_is_signed(gossip, record)) {
-        gv_member_auth_reject(gossip, record->name, NULL);
+        gv_member_auth_reject(gossip, record->name);
         return;
     }
-    if (runs_elsewhere) {
-        gv_peer_manager_check_duplicate(gossip, record);
+    if (is_running && (is_older || !gv_addr_equal(&record->gossip_addr, &self->gossip_addr))) {
+        gv_duplicates_check(gossip, record);
     } else {
         gv_members_refute(gossip, record->incarnation); /* of an earlier start of this node */
     }
@@ -386,6 +398,9 @@ static void copy_record(struct gv_gossip *gossip, struct gv_peer *peer,
     member->is_forgotten = false;
     memcpy(member->identity, record->identity, sizeof member->identity);
     memcpy(member->signature, record->signature, sizeof member->signature);
+    if (record->status <= GV_MEMBER_SUSPECT) {
+        gv_peer_manager_trust_address(peer);
+    }
     if (has_restarted) {
         gv_peer_manager_plan(gossip, peer, gossip->now.now_ms);
     } else {
@@ -444,6 +459,7 @@ static void adopt_record(struct gv_gossip *gossip, struct gv_peer *peer,
     if (record->is_forgotten && peer->member.status >= GV_MEMBER_DEAD) {
         make_tombstone(gossip, peer);
     }
+    gossip->events->on_adopted(gossip, peer);
     gv_members_notify(gossip, peer);
 }
 
@@ -474,9 +490,12 @@ static bool check_record(struct gv_gossip *gossip, struct gv_peer *peer, struct 
         return true;
     }
     bool has_same_key = gv_member_auth_has_same_key(gossip, peer, record);
-    if (!gv_member_auth_is_signed(gossip, record) ||
-        (!has_same_key && !gv_member_auth_may_take_over(gossip, peer, NULL))) {
-        gv_member_auth_reject(gossip, record->name, has_same_key ? NULL : peer);
+    if (!gv_member_auth_is_signed(gossip, record)) {
+        gv_member_auth_reject(gossip, record->name);
+        return false;
+    }
+    if (!has_same_key && !gv_member_auth_may_take_over(gossip, peer, NULL)) {
+        gv_member_auth_reject_claim(gossip, peer, record);
         return false;
     }
     if (!has_same_key) {
@@ -489,7 +508,7 @@ static bool check_record(struct gv_gossip *gossip, struct gv_peer *peer, struct 
 static void merge_new(struct gv_gossip *gossip, const struct gv_member *record, const char *accuser)
 {
     if (!gv_member_auth_is_signed(gossip, record)) {
-        gv_member_auth_reject(gossip, record->name, NULL);
+        gv_member_auth_reject(gossip, record->name);
         return;
     }
     struct gv_peer *peer = gv_members_open(gossip, record->name);
@@ -516,7 +535,9 @@ void gv_members_merge(struct gv_gossip *gossip, const Mesh__Member *message)
     struct gv_peer *peer = gv_members_find(gossip, record.name);
     if (peer == NULL) {
         merge_new(gossip, &record, message->accuser);
-    } else if (gv_member_supersedes(&record, &peer->member)) {
+    } else if (gv_member_supersedes(&record, &peer->member) ||
+               (peer->member.status >= GV_MEMBER_DEAD &&
+                !gv_members_is_incarnation_sane(gossip, peer->member.incarnation))) {
         if (check_record(gossip, peer, &record)) {
             adopt_record(gossip, peer, &record, message->accuser);
         }

@@ -31,9 +31,6 @@ struct gv_members {
 void gv_members_init(struct gv_gossip *gossip);
 void gv_members_deinit(struct gv_gossip *gossip);
 
-/** The member of that name, or NULL. */
-struct gv_peer *gv_members_find(const struct gv_gossip *gossip, const char *name);
-
 /** The member that runs under this boot id, or NULL. */
 struct gv_peer *gv_members_find_boot(const struct gv_gossip *gossip, uint64_t boot_id);
 
@@ -84,6 +81,10 @@ void gv_members_write_status(struct gv_gossip *gossip, struct gv_peer *peer,
 
 /** Raise this node's incarnation above `above` and send the new record to everybody. */
 void gv_members_refute(struct gv_gossip *gossip, uint64_t above);
+
+/** A node that has started while its clock was far ahead has an incarnation that all others refuse.
+ * Once the clock is right, it takes a new one. */
+void gv_members_redate_self(struct gv_gossip *gossip);
 
 /** Forget members that have been gone for longer than forget_after_s. */
 void gv_members_sweep(struct gv_gossip *gossip);

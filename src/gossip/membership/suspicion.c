@@ -114,6 +114,7 @@ void gv_suspicion_set_deadline(struct gv_gossip *gossip, struct gv_peer *peer)
         suspicion->dead_at_ms =
             suspicion->silent_at_ms + (uint64_t)(gossip->detector_options.silence_ms * factor);
     }
+    suspicion->dead_at_ms += gv_round_trip_allowance_ms(gossip, peer);
     if (suspicion->dead_at_ms < gv_detector_muted_until_ms(gossip)) {
         suspicion->dead_at_ms = gv_detector_muted_until_ms(gossip);
     }

@@ -9,24 +9,13 @@
  * outgoing one stays. Otherwise the younger one stays, because the older one may be half dead.
  */
 #include "gossip/gossip_internal.h"
-#include "grapevine/base/assert.h"
-#include "grapevine/base/mem.h"
 
-#define DIAL_TIMEOUT_MS  10000 /* for an attempt that the shell never answers */
-#define DIAL_PATIENCE_MS 300   /* the larger name waits so long for the smaller one */
-#define CROSSING_MS      2000  /* two sessions that opened this close in time have crossed */
-#define SEEDS_MAX        256
-#define SEED_QUICK_TRIES 3
+#define DIAL_PATIENCE_MS 300  /* the larger name waits so long for the smaller one */
+#define CROSSING_MS      2000 /* two sessions that opened this close in time have crossed */
 
 void gv_peer_manager_init(struct gv_gossip *gossip)
 {
     gossip->peer_manager.dial_due_ms = gossip->now.now_ms;
-    gossip->peer_manager.seeds_due_ms = GV_NEVER_MS;
-}
-
-void gv_peer_manager_deinit(struct gv_gossip *gossip)
-{
-    gv_mem_free(GV_MEM_GOSSIP, gossip->peer_manager.seeds);
 }
 
 /* ---- when to connect ---------------------------------------------------------------------------
@@ -35,6 +24,7 @@ void gv_peer_manager_deinit(struct gv_gossip *gossip)
 bool gv_peer_manager_wants(const struct gv_gossip *gossip, const struct gv_peer *peer)
 {
     return peer != gossip->self && peer->member.gossip_addr.family != 0 && peer->session == NULL &&
+           !(peer->manager.is_address_taken && peer->member.status >= GV_MEMBER_DEAD) &&
            (peer->manager.is_dialed_once || gv_neighbours_wants_session(gossip, peer));
 }
 
@@ -46,7 +36,7 @@ void gv_peer_manager_reconsider(struct gv_gossip *gossip, const struct gv_peer *
 {
     bool dialing = peer->manager.dialing;
     uint64_t due_ms =
-        dialing ? peer->manager.dialed_at_ms + DIAL_TIMEOUT_MS : peer->manager.dial_at_ms;
+        dialing ? peer->manager.dialed_at_ms + GV_DIAL_TIMEOUT_MS : peer->manager.dial_at_ms;
     if (due_ms < gossip->peer_manager.dial_due_ms &&
         (dialing || gv_peer_manager_wants(gossip, peer))) {
         gossip->peer_manager.dial_due_ms = due_ms;
@@ -98,85 +88,11 @@ uint64_t gv_peer_manager_failed_at_ms(const struct gv_peer *peer)
 /* ---- attempts ----------------------------------------------------------------------------------
  */
 
-static void dial(struct gv_gossip *gossip, const struct gv_addr *addr, const char *node)
-{
-    struct gv_effect effect = {.kind = GV_EFFECT_CONNECT, .addr = *addr, .reason = ""};
-    (void)gv_slice_copy_text(gv_slice_text(node), effect.node, sizeof effect.node);
-    gv_wire_effect(gossip, &effect);
-}
-
-/* Between 3/4 and 5/4 of the interval, so that the nodes of a cluster do not dial in step. */
-static uint64_t next_attempt(struct gv_gossip *gossip)
-{
-    uint64_t span_ms = gossip->options.reconnect_ms;
-    return gossip->now.now_ms + span_ms * 3 / 4 + gv_prng_below(&gossip->prng, span_ms / 2 + 1);
-}
-
-/* Nodes of a cluster often start together, so the first attempts at a seed follow quickly. */
-static uint64_t next_seed_attempt(struct gv_gossip *gossip, struct gv_seed *seed)
-{
-    if (seed->tries == SEED_QUICK_TRIES) {
-        return next_attempt(gossip);
-    }
-    uint64_t wait_ms = gossip->options.reconnect_ms >> (SEED_QUICK_TRIES - seed->tries);
-    seed->tries += 1;
-    return gossip->now.now_ms + wait_ms + gv_prng_below(&gossip->prng, wait_ms / 4 + 1);
-}
-
-/* Not when the node that answered there last, or a member with that address, is connected. */
-static bool wants_seed(const struct gv_gossip *gossip, const struct gv_seed *seed)
-{
-    if (seed->is_self) {
-        return false;
-    }
-    const struct gv_peer *answered = gv_members_find(gossip, seed->node);
-    if (answered != NULL && answered->session != NULL) {
-        return false;
-    }
-    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
-        const struct gv_peer *peer = gv_members_at(gossip, i);
-        if (peer == gossip->self || !gv_addr_equal(&peer->member.gossip_addr, &seed->addr)) {
-            continue;
-        }
-        bool is_reachable = gv_neighbours_is_relaying(gossip) && gv_sessions_count(gossip) > 0 &&
-                            peer->member.status <= GV_MEMBER_SUSPECT;
-        if (peer->session != NULL || peer->manager.dialing || is_reachable) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static void tick_seed(struct gv_gossip *gossip, struct gv_seed *seed)
-{
-    uint64_t now_ms = gossip->now.now_ms;
-    if (seed->dialing && now_ms - seed->dialed_at_ms >= DIAL_TIMEOUT_MS) {
-        seed->dialing = false;
-        seed->was_tried = true;
-    }
-    if (!seed->dialing && now_ms >= seed->dial_at_ms) {
-        seed->dial_at_ms = next_seed_attempt(gossip, seed);
-        if (wants_seed(gossip, seed)) {
-            seed->dialing = true;
-            seed->dialed_at_ms = now_ms;
-            dial(gossip, &seed->addr, "");
-        }
-    }
-}
-
-static void reconsider_seed(struct gv_gossip *gossip, const struct gv_seed *seed)
-{
-    uint64_t due_ms = seed->dialing ? seed->dialed_at_ms + DIAL_TIMEOUT_MS : seed->dial_at_ms;
-    if (due_ms < gossip->peer_manager.seeds_due_ms && !seed->is_self) {
-        gossip->peer_manager.seeds_due_ms = due_ms;
-    }
-}
-
 static void tick_peer(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     struct gv_peer_manager_peer *state = &peer->manager;
     uint64_t now_ms = gossip->now.now_ms;
-    if (state->dialing && now_ms - state->dialed_at_ms >= DIAL_TIMEOUT_MS) {
+    if (state->dialing && now_ms - state->dialed_at_ms >= GV_DIAL_TIMEOUT_MS) {
         state->dialing = false;
         state->failed_at_ms = now_ms;
     }
@@ -184,13 +100,17 @@ static void tick_peer(struct gv_gossip *gossip, struct gv_peer *peer)
         state->dialing = true;
         state->dialed_at_ms = now_ms;
         state->is_dialed_once = false;
-        state->dial_at_ms = next_attempt(gossip);
-        dial(gossip, &peer->member.gossip_addr, peer->member.name);
+        state->dial_at_ms = gv_sessions_next_attempt(gossip);
+        gv_wire_dial(gossip, &peer->member.gossip_addr, peer->member.name);
     }
 }
 
-static void tick_peers(struct gv_gossip *gossip)
+void gv_peer_manager_tick(struct gv_gossip *gossip)
 {
+    if (gossip->leaving || gossip->stopped ||
+        gossip->now.now_ms < gossip->peer_manager.dial_due_ms) {
+        return;
+    }
     gossip->peer_manager.dial_due_ms = GV_NEVER_MS;
     for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
         tick_peer(gossip, gv_members_at(gossip, i));
@@ -198,53 +118,21 @@ static void tick_peers(struct gv_gossip *gossip)
     }
 }
 
-static void tick_seeds(struct gv_gossip *gossip)
-{
-    gossip->peer_manager.seeds_due_ms = GV_NEVER_MS;
-    for (uint32_t i = 0; i < gossip->peer_manager.seed_count; i++) {
-        tick_seed(gossip, &gossip->peer_manager.seeds[i]);
-        reconsider_seed(gossip, &gossip->peer_manager.seeds[i]);
-    }
-}
-
-void gv_peer_manager_tick(struct gv_gossip *gossip)
-{
-    if (gossip->leaving || gossip->stopped) {
-        return;
-    }
-    if (gossip->now.now_ms >= gossip->peer_manager.dial_due_ms) {
-        tick_peers(gossip);
-    }
-    if (gossip->now.now_ms >= gossip->peer_manager.seeds_due_ms) {
-        tick_seeds(gossip);
-    }
-}
-
 uint64_t gv_peer_manager_wake_at(const struct gv_gossip *gossip)
 {
-    uint64_t dial_ms = gossip->peer_manager.dial_due_ms;
-    uint64_t seeds_ms = gossip->peer_manager.seeds_due_ms;
-    return dial_ms < seeds_ms ? dial_ms : seeds_ms;
+    return gossip->peer_manager.dial_due_ms;
 }
 
-/* An attempt to reach `addr` has ended. `node`: who answered; "" nobody. */
-static void on_attempt_ended(struct gv_gossip *gossip, const struct gv_addr *addr, const char *node)
+/* An attempt to reach `addr` has ended. `hello`: of the node that answered; NULL: none did. */
+static void on_attempt_ended(struct gv_gossip *gossip, const struct gv_addr *addr,
+                             const struct gv_gossip_hello *hello)
 {
-    struct gv_peer_manager *manager = &gossip->peer_manager;
-    for (uint32_t i = 0; i < manager->seed_count; i++) {
-        struct gv_seed *seed = &manager->seeds[i];
-        if (gv_addr_equal(&seed->addr, addr)) {
-            seed->dialing = false;
-            seed->was_tried = true;
-            (void)gv_slice_copy_text(gv_slice_text(node), seed->node, sizeof seed->node);
-            reconsider_seed(gossip, seed);
-        }
-    }
+    gv_seed_list_on_attempt_ended(gossip, addr, hello);
     for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
         struct gv_peer *peer = gv_members_at(gossip, i);
         if (peer->manager.dialing && gv_addr_equal(&peer->member.gossip_addr, addr)) {
             peer->manager.dialing = false;
-            if (node[0] == '\0') {
+            if (hello == NULL) {
                 peer->manager.failed_at_ms = gossip->now.now_ms;
             }
             gv_peer_manager_reconsider(gossip, peer);
@@ -253,135 +141,49 @@ static void on_attempt_ended(struct gv_gossip *gossip, const struct gv_addr *add
             }
         }
     }
-    if (manager->duplicate.dialing && gv_addr_equal(&manager->duplicate.addr, addr)) {
-        manager->duplicate.dialing = false;
-        if (strcmp(node, gossip->self->member.name) != 0 &&
-            manager->duplicate_incarnation >= gossip->self->member.incarnation) {
-            /* Nobody there uses our name: the record was of an earlier start of this node. */
-            gv_members_refute(gossip, manager->duplicate_incarnation);
+    gv_duplicates_on_attempt_ended(gossip, addr, hello);
+}
+
+/* Another node than `except` answers at `addr`. Members that are gone are not looked for there. */
+static void note_address_taken(struct gv_gossip *gossip, const struct gv_addr *addr,
+                               const char *except)
+{
+    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
+        struct gv_peer *peer = gv_members_at(gossip, i);
+        if (gv_addr_equal(&peer->member.gossip_addr, addr)) {
+            peer->manager.is_address_taken = strcmp(peer->member.name, except) != 0;
         }
     }
 }
 
-/* ---- seeds -------------------------------------------------------------------------------------
- */
-
-void gv_gossip_seeds(struct gv_gossip *gossip, const struct gv_addr *addrs, size_t count,
-                     struct gv_now now)
+void gv_peer_manager_trust_address(struct gv_peer *peer)
 {
-    struct gv_peer_manager *manager = &gossip->peer_manager;
+    peer->manager.is_address_taken = false;
+}
+
+/* Is it this node itself, or a member that is connected already? */
+static bool is_needless(const struct gv_gossip *gossip, const struct gv_gossip_hello *hello)
+{
+    const struct gv_peer *peer = gv_members_find(gossip, hello->node);
+    return peer != NULL && peer->member.boot_id == hello->boot_id &&
+           (peer == gossip->self ||
+            (peer->session != NULL && !gv_sessions_is_silent(gossip, peer->session)));
+}
+
+enum gv_screening gv_gossip_screen(struct gv_gossip *gossip, const struct gv_gossip_hello *hello,
+                                   struct gv_now now)
+{
     gv_wire_begin(gossip, now);
-    if (count > SEEDS_MAX) {
-        count = SEEDS_MAX;
+    bool is_stranger = gv_strangers_check(gossip, hello);
+    if (!is_stranger && !is_needless(gossip, hello)) {
+        return GV_SCREENING_ADMIT;
     }
-    struct gv_seed *seeds = gv_mem_new(GV_MEM_GOSSIP, (count + 1) * sizeof *seeds);
-    if (seeds == NULL) {
-        return;
+    note_address_taken(gossip, &hello->dialed, is_stranger ? "" : hello->node);
+    on_attempt_ended(gossip, &hello->dialed, is_stranger ? NULL : hello);
+    if (is_stranger) {
+        gv_seed_list_on_stranger(gossip, &hello->dialed);
     }
-    for (size_t i = 0; i < count; i++) {
-        seeds[i] = (struct gv_seed){.addr = addrs[i], .dial_at_ms = now.now_ms};
-        if (gv_addr_equal(&addrs[i], &gossip->self->member.gossip_addr)) {
-            seeds[i].is_self = true;
-        }
-        for (uint32_t old = 0; old < manager->seed_count; old++) {
-            if (gv_addr_equal(&manager->seeds[old].addr, &addrs[i])) {
-                seeds[i] = manager->seeds[old];
-            }
-        }
-    }
-    gv_mem_free(GV_MEM_GOSSIP, manager->seeds);
-    manager->seeds = seeds;
-    manager->seed_count = (uint32_t)count;
-    manager->has_seed_list = true;
-    manager->seeds_due_ms = now.now_ms;
-    gv_peer_manager_tick(gossip);
-}
-
-bool gv_peer_manager_has_no_seeds(const struct gv_gossip *gossip)
-{
-    const struct gv_peer_manager *manager = &gossip->peer_manager;
-    if (gossip->options.expects_seeds && !manager->has_seed_list) {
-        return false;
-    }
-    for (uint32_t i = 0; i < manager->seed_count; i++) {
-        if (!manager->seeds[i].is_self) {
-            return false;
-        }
-    }
-    return true;
-}
-
-bool gv_gossip_is_alone(const struct gv_gossip *gossip)
-{
-    return gv_members_count(gossip) == 1 && !gv_peer_manager_has_no_seeds(gossip);
-}
-
-bool gv_peer_manager_has_tried_seeds(const struct gv_gossip *gossip)
-{
-    for (uint32_t i = 0; i < gossip->peer_manager.seed_count; i++) {
-        const struct gv_seed *seed = &gossip->peer_manager.seeds[i];
-        if (!seed->is_self && !seed->was_tried) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* ---- two nodes with one name -------------------------------------------------------------------
- */
-
-void gv_peer_manager_check_duplicate(struct gv_gossip *gossip, const struct gv_member *duplicate)
-{
-    struct gv_seed *present = &gossip->peer_manager.duplicate;
-    if (present->dialing && gossip->now.now_ms - present->dialed_at_ms < DIAL_TIMEOUT_MS) {
-        return;
-    }
-    *present = (struct gv_seed){
-        .addr = duplicate->gossip_addr, .dialing = true, .dialed_at_ms = gossip->now.now_ms};
-    gossip->peer_manager.duplicate_incarnation = duplicate->incarnation;
-    dial(gossip, &duplicate->gossip_addr, duplicate->name);
-}
-
-/*
- * Must this node stop, because another one has its name? With one key (a restart, or a copied state
- * directory) the older start stops. With two keys nobody can stop a node that already has the state
- * of the mesh, and a newcomer gives way to a node that was there before.
- */
-static bool must_stop(const struct gv_gossip *gossip, const struct gv_gossip_hello *hello)
-{
-    const struct gv_member *self = &gossip->self->member;
-    bool is_peer_younger = hello->incarnation != self->incarnation
-                               ? hello->incarnation > self->incarnation
-                               : hello->boot_id > self->boot_id;
-    if (memcmp(hello->identity, self->identity, sizeof self->identity) == 0) {
-        return is_peer_younger;
-    }
-    return !gossip->synced && !is_peer_younger;
-}
-
-/* A node with our own name answered: this very node, or a duplicate. */
-static void on_own_name(struct gv_gossip *gossip, uint64_t session, bool outgoing,
-                        const struct gv_gossip_hello *hello)
-{
-    const struct gv_member *self = &gossip->self->member;
-    if (hello->boot_id == self->boot_id) {
-        for (uint32_t i = 0; outgoing && i < gossip->peer_manager.seed_count; i++) {
-            struct gv_seed *seed = &gossip->peer_manager.seeds[i];
-            if (gv_addr_equal(&seed->addr, &hello->dialed)) {
-                seed->is_self = true;
-            }
-        }
-        gv_sessions_refuse(gossip, session, hello->node, "own address");
-        return;
-    }
-    gv_sessions_refuse(gossip, session, hello->node, "two nodes of one name");
-    if (must_stop(gossip, hello)) {
-        struct gv_effect effect = {
-            .kind = GV_EFFECT_CONFLICT, .addr = hello->gossip_addr, .reason = "node.conflict"};
-        memcpy(effect.node, self->name, sizeof effect.node);
-        gv_wire_effect(gossip, &effect);
-        gossip->stopped = true;
-    }
+    return is_stranger ? GV_SCREENING_STRANGER : GV_SCREENING_NEEDLESS;
 }
 
 /* ---- opened and closed -------------------------------------------------------------------------
@@ -432,19 +234,40 @@ static void member_of(const struct gv_gossip_hello *hello, struct gv_member *mem
     memcpy(member->signature, hello->signature, sizeof member->signature);
 }
 
+/*
+ * Is the name still used by another start with the same key? A holder whose process has ended is
+ * suspect by now, or will be in a moment, since it is probed. One that has no session is taken to
+ * have ended if the newcomer advertises its address.
+ */
+static bool is_holder_running(struct gv_gossip *gossip, struct gv_peer *holder,
+                              const struct gv_member *member, const struct gv_addr *answered_at)
+{
+    const struct gv_addr *addr = &holder->member.gossip_addr;
+    if (holder->member.status != GV_MEMBER_ALIVE || holder->member.boot_id == member->boot_id ||
+        (answered_at != NULL && gv_addr_equal(answered_at, addr)) ||
+        (holder->session == NULL && gv_addr_equal(&member->gossip_addr, addr))) {
+        return false;
+    }
+    gv_detector_probe_now(gossip, holder);
+    return true;
+}
+
 /* The shell has verified the peer's key. May that key use the name? Returns why not, or NULL. */
 static const char *check_name(struct gv_gossip *gossip, struct gv_peer *holder,
                               const struct gv_member *member, const struct gv_addr *answered_at)
 {
     if (!gv_member_auth_is_signed(gossip, member)) {
-        gv_member_auth_reject(gossip, member->name, NULL);
+        gv_member_auth_reject(gossip, member->name);
         return "hello that its node did not sign";
     }
-    if (holder == NULL || gv_member_auth_has_same_key(gossip, holder, member)) {
+    if (holder == NULL) {
         return NULL;
     }
+    if (gv_member_auth_has_same_key(gossip, holder, member)) {
+        return is_holder_running(gossip, holder, member, answered_at) ? "name is in use" : NULL;
+    }
     if (!gv_member_auth_may_take_over(gossip, holder, answered_at)) {
-        gv_member_auth_reject(gossip, member->name, holder);
+        gv_member_auth_reject_claim(gossip, holder, member);
         return "name belongs to another key";
     }
     gv_member_auth_take_over(gossip, holder);
@@ -493,15 +316,19 @@ void gv_gossip_opened(struct gv_gossip *gossip, uint64_t session_id, bool outgoi
     gv_wire_begin(gossip, now);
     if (outgoing) {
         bool is_dialed_known = hello->dialed.family != 0;
-        on_attempt_ended(gossip, is_dialed_known ? &hello->dialed : &hello->gossip_addr,
-                         hello->node);
+        on_attempt_ended(gossip, is_dialed_known ? &hello->dialed : &hello->gossip_addr, hello);
     }
     if (gossip->stopped) {
         gv_sessions_refuse(gossip, session_id, hello->node, "stopped");
         return;
     }
     if (strcmp(hello->node, gossip->self->member.name) == 0) {
-        on_own_name(gossip, session_id, outgoing, hello);
+        bool is_self = hello->boot_id == gossip->self->member.boot_id;
+        gv_sessions_refuse(gossip, session_id, hello->node,
+                           is_self ? "own address" : "two nodes of one name");
+        if (!is_self) {
+            gv_duplicates_meet(gossip, hello);
+        }
         return;
     }
     if (!gv_members_is_incarnation_sane(gossip, hello->incarnation) || hello->incarnation == 0) {
@@ -554,7 +381,7 @@ void gv_gossip_closed(struct gv_gossip *gossip, uint64_t session_id, const struc
     struct gv_peer_session *session = session_id == 0 ? NULL : gv_sessions_find(gossip, session_id);
     if (session == NULL) {
         if (addr != NULL) {
-            on_attempt_ended(gossip, addr, "");
+            on_attempt_ended(gossip, addr, NULL);
         }
         return;
     }

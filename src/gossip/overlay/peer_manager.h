@@ -1,5 +1,5 @@
 /*
- * peer_manager.h - when to connect to which node, and which of two crossing sessions stays.
+ * peer_manager.h - when to connect to which member, and which of two crossing sessions stays.
  *
  * Private to gossip.
  */
@@ -10,23 +10,10 @@
 
 struct gv_peer;
 
-/* An address that is dialed without knowing which node is there. */
-struct gv_seed {
-    struct gv_addr addr;
-    char node[GV_NODE_NAME_MAX]; /* who answered there last; "" nobody */
-    uint64_t dial_at_ms, dialed_at_ms;
-    uint32_t tries; /* counted up to the number of quick attempts */
-    bool dialing, is_self, was_tried;
-};
+#define GV_DIAL_TIMEOUT_MS 10000 /* for an attempt that the shell never answers */
 
 struct gv_peer_manager {
-    struct gv_seed *seeds; /* owned */
-    uint32_t seed_count;
-    struct gv_seed duplicate; /* the address of another node that uses our name */
-    uint64_t duplicate_incarnation;
-    uint64_t dial_due_ms;  /* no attempt at a member begins or times out before */
-    uint64_t seeds_due_ms; /* the same for the seeds */
-    bool has_seed_list;    /* gv_gossip_seeds() was called */
+    uint64_t dial_due_ms; /* no attempt at a member begins or times out before */
 };
 
 struct gv_peer_manager_peer {
@@ -36,11 +23,11 @@ struct gv_peer_manager_peer {
     uint64_t redialed_at_ms; /* when it was last dialed at once because its session had ended */
     uint64_t reset_at_ms;    /* when its last session was reset; 0: not reset, or open again */
     bool dialing;
-    bool is_dialed_once; /* it shall be dialed once, though it is gone or no neighbour */
+    bool is_dialed_once;   /* it shall be dialed once, though it is gone or no neighbour */
+    bool is_address_taken; /* another node has answered at its address */
 };
 
 void gv_peer_manager_init(struct gv_gossip *gossip);
-void gv_peer_manager_deinit(struct gv_gossip *gossip);
 
 void gv_peer_manager_tick(struct gv_gossip *gossip);
 uint64_t gv_peer_manager_wake_at(const struct gv_gossip *gossip);
@@ -69,13 +56,7 @@ uint64_t gv_peer_manager_reset_at_ms(const struct gv_peer *peer);
 /** When the last attempt to connect to `peer` failed; 0 never. */
 uint64_t gv_peer_manager_failed_at_ms(const struct gv_peer *peer);
 
-/** Another node uses our name at another address: connect to it, so that the HELLO decides. */
-void gv_peer_manager_check_duplicate(struct gv_gossip *gossip, const struct gv_member *duplicate);
-
-/** Is there no seed but this node itself, and none to be expected? */
-bool gv_peer_manager_has_no_seeds(const struct gv_gossip *gossip);
-
-/** Has every seed been tried at least once? */
-bool gv_peer_manager_has_tried_seeds(const struct gv_gossip *gossip);
+/** There is new reason to look for `peer` at its address, whoever has answered there. */
+void gv_peer_manager_trust_address(struct gv_peer *peer);
 
 #endif

@@ -344,7 +344,7 @@ void gv_pull_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *ses
         return;
     }
     if (!gv_relay_accepts_node_state(gossip, session, peer)) {
-        gv_member_auth_reject(gossip, peer->member.name, NULL);
+        gv_member_auth_reject(gossip, peer->member.name);
         return;
     }
     bool is_new = gv_node_store_note_sequence(gossip, peer, state);
@@ -353,6 +353,9 @@ void gv_pull_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *ses
     }
     if (is_new && gv_neighbours_is_relaying(gossip) && !is_senders && !state->whole) {
         gv_relay_forward(gossip, session);
+    } else if (!gv_neighbours_is_relaying(gossip) &&
+               (peer == session->peer || (is_new && !state->whole))) {
+        gv_detours_forward_node_state(gossip, session, peer, state);
     }
     gv_node_store_merge(gossip, peer, state, peer == session->peer);
 }

@@ -10,7 +10,8 @@
  * So a batch crosses every node about once while the tree holds, and reaches every node as long as
  * the sessions connect them. A forwarding node is trusted not to forge operations of others, like
  * every member that has the cluster key (docs/deploy/security.md). In a small mesh that trust is
- * not needed: there a log comes from its own node, or from a node that was asked for it.
+ * not needed: there a log comes from its own node, or from a node that was asked for it,
+ * also as a detour (detours.h).
  */
 #include "gossip/gossip_internal.h"
 #include "grapevine/base/assert.h"
@@ -41,16 +42,21 @@ bool gv_relay_may_be_active(const struct gv_gossip *gossip)
 }
 
 bool gv_relay_accepts_batch(const struct gv_gossip *gossip, const struct gv_peer_session *session,
-                            const struct gv_origin *origin)
+                            const Mesh__Batch *batch)
 {
-    return gv_relay_may_be_active(gossip) || gv_pull_has_requested_log(gossip, session, origin);
+    const struct gv_origin *origin = gv_vector_find(&gossip->vector, batch->origin, batch->boot_id);
+    const struct gv_peer *peer = gv_members_find(gossip, batch->origin);
+    return gv_relay_may_be_active(gossip) || gv_pull_has_requested_log(gossip, session, origin) ||
+           (peer != NULL && peer->member.boot_id == batch->boot_id &&
+            gv_detours_expects(gossip, peer));
 }
 
 bool gv_relay_accepts_node_state(const struct gv_gossip *gossip,
                                  const struct gv_peer_session *session, const struct gv_peer *peer)
 {
     return peer == session->peer || gv_relay_may_be_active(gossip) ||
-           gv_pull_has_requested_node_state(gossip, session, peer);
+           gv_pull_has_requested_node_state(gossip, session, peer) ||
+           gv_detours_expects(gossip, peer);
 }
 
 void gv_relay_forward_batch(struct gv_gossip *gossip, struct gv_origin *origin,
@@ -66,6 +72,8 @@ void gv_relay_forward_batch(struct gv_gossip *gossip, struct gv_origin *origin,
     origin->relayed_last = last > origin->relayed_last ? last : origin->relayed_last;
     if (gv_neighbours_is_relaying(gossip) && !may_be_repeated) {
         gv_relay_forward(gossip, from);
+    } else if (!may_be_repeated) {
+        gv_detours_forward_batch(gossip, from, origin->boot_id);
     }
 }
 
@@ -256,7 +264,7 @@ void gv_relay_check_own_position(struct gv_gossip *gossip, uint64_t claimed)
 {
     if (claimed > gv_replication_last(gossip)) {
         gv_clock_check_note_forged_log(gossip);
-        gv_member_auth_reject(gossip, gossip->self->member.name, NULL);
+        gv_member_auth_reject(gossip, gossip->self->member.name);
         gv_anti_entropy_expect_divergence(gossip);
     }
 }

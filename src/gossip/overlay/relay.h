@@ -43,10 +43,10 @@ bool gv_relay_may_be_active(const struct gv_gossip *gossip);
 
 /**
  * May this session bring batches of another node's log? Yes when others may relay, or when we asked
- * this session for that log. `origin` NULL: the log is unknown here.
+ * for that log.
  */
 bool gv_relay_accepts_batch(const struct gv_gossip *gossip, const struct gv_peer_session *session,
-                            const struct gv_origin *origin);
+                            const Mesh__Batch *batch);
 
 /** May this session bring the node state of `peer`? */
 bool gv_relay_accepts_node_state(const struct gv_gossip *gossip,

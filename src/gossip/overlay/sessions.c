@@ -143,3 +143,10 @@ bool gv_sessions_is_silent(const struct gv_gossip *gossip, const struct gv_peer_
     uint64_t patience_ms = 5 * (uint64_t)gossip->options.digest_interval_ms / 2;
     return gossip->now.now_ms >= session->heard_at_ms + patience_ms;
 }
+
+/* Between 3/4 and 5/4 of the interval, so that the nodes of a cluster do not dial in step. */
+uint64_t gv_sessions_next_attempt(struct gv_gossip *gossip)
+{
+    uint64_t span_ms = gossip->options.reconnect_ms;
+    return gossip->now.now_ms + span_ms * 3 / 4 + gv_prng_below(&gossip->prng, span_ms / 2 + 1);
+}

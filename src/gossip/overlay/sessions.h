@@ -50,4 +50,7 @@ void gv_sessions_close_all_with(struct gv_gossip *gossip, struct gv_peer *peer, 
 /** Has no message come for longer than two digest intervals? */
 bool gv_sessions_is_silent(const struct gv_gossip *gossip, const struct gv_peer_session *session);
 
+/** When an attempt to connect that begins now is to be repeated. */
+uint64_t gv_sessions_next_attempt(struct gv_gossip *gossip);
+
 #endif

@@ -18,10 +18,12 @@
 #define LIVE_DIGEST_MS       60000        /* between digests that include the live set */
 #define LIVE_DIGEST_SOON_MS  4000         /* the same while live sets may have diverged */
 #define DIVERGED_MS          20000        /* how long that is assumed */
+/* Limit of clusters, in ms: How long a node that starts waits until the cluster has given up an
+ * earlier holder of its name. Beyond: It serves without the cluster's state, and keeps trying. */
+#define NAME_WAIT_MAX_MS 60000
 
 void gv_anti_entropy_init(struct gv_gossip *gossip)
 {
-    gossip->anti_entropy.started_at_ms = gossip->now.now_ms;
     gossip->anti_entropy.digest_at_ms = gossip->now.now_ms;
     gossip->anti_entropy.live_digest_at_ms = gossip->now.now_ms + LIVE_DIGEST_MS;
 }
@@ -239,6 +241,7 @@ static void send_digest(struct gv_gossip *gossip, struct gv_peer_session *sessio
     Mesh__Digest own = *digest;
     struct gv_shared_hashes hashes;
     gv_shared_store_hashes(gossip, &hashes);
+    gv_detours_tell(gossip, session, &own);
     own.shared = hashes.list;
     own.n_shared = session->anti_entropy.records_differ ? hashes.count : 0;
     own.shared_sum = gv_shared_hashes_sum(&hashes);
@@ -350,6 +353,7 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     uint8_t positions[16];
     session->peer_synced = digest->synced;
     check_gap(gossip, session, digest->sent);
+    gv_detours_on_digest(gossip, session, digest);
     gv_vector_digest(&gossip->vector, positions);
     bool has_same_positions = digest->positions_lo == read_half(positions, 0) &&
                               digest->positions_hi == read_half(positions, 1);
@@ -413,10 +417,27 @@ void gv_anti_entropy_set_ready(struct gv_gossip *gossip)
     send_digests(gossip, false, false);
 }
 
+void gv_anti_entropy_wait_for_name(struct gv_gossip *gossip)
+{
+    /* The next attempt to connect comes within two intervals. */
+    uint64_t until_ms = gossip->now.now_ms + 2 * (uint64_t)gossip->options.reconnect_ms +
+                        gossip->options.sync_timeout_ms;
+    uint64_t latest_ms = gossip->started_at_ms + NAME_WAIT_MAX_MS;
+    gossip->anti_entropy.waits_until_ms = until_ms < latest_ms ? until_ms : latest_ms;
+}
+
+static uint64_t timeout_at_ms(const struct gv_gossip *gossip)
+{
+    const struct gv_anti_entropy *state = &gossip->anti_entropy;
+    uint64_t usual_ms = gossip->started_at_ms + gossip->options.sync_timeout_ms;
+    return state->waits_until_ms > usual_ms ? state->waits_until_ms : usual_ms;
+}
+
 /* Has every member just started, and is this node the first of them by name? */
 static bool is_first_of_new_cluster(const struct gv_gossip *gossip)
 {
-    if (!gv_peer_manager_has_tried_seeds(gossip)) {
+    if (!gv_seed_list_has_tried_all(gossip) ||
+        gossip->now.now_ms < gossip->anti_entropy.waits_until_ms) {
         return false;
     }
     for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
@@ -438,9 +459,8 @@ void gv_anti_entropy_check_ready(struct gv_gossip *gossip)
     if (gossip->synced || gossip->leaving || gossip->stopped) {
         return;
     }
-    bool is_over =
-        gossip->now.now_ms >= gossip->anti_entropy.started_at_ms + gossip->options.sync_timeout_ms;
-    bool is_alone = gv_members_count(gossip) == 1 && gv_peer_manager_has_no_seeds(gossip);
+    bool is_over = gossip->now.now_ms >= timeout_at_ms(gossip);
+    bool is_alone = gv_members_count(gossip) == 1 && gv_seed_list_is_empty(gossip);
     if (is_over || is_alone || is_first_of_new_cluster(gossip)) {
         gv_anti_entropy_set_ready(gossip);
         return;
@@ -533,6 +553,7 @@ void gv_anti_entropy_tick(struct gv_gossip *gossip)
         state->live_digest_at_ms = now_ms + (is_diverged ? LIVE_DIGEST_SOON_MS : LIVE_DIGEST_MS);
     }
     update_quiet(gossip);
+    gv_detours_survey(gossip);
     bool is_demand = gv_clock_check_is_comparison_due(gossip) || (is_live && is_diverged);
     send_digests(gossip, is_live || is_demand, is_demand);
     close_stuck(gossip);
@@ -541,6 +562,6 @@ void gv_anti_entropy_tick(struct gv_gossip *gossip)
 uint64_t gv_anti_entropy_wake_at(const struct gv_gossip *gossip)
 {
     const struct gv_anti_entropy *state = &gossip->anti_entropy;
-    uint64_t timeout_ms = state->started_at_ms + gossip->options.sync_timeout_ms;
+    uint64_t timeout_ms = timeout_at_ms(gossip);
     return !gossip->synced && timeout_ms < state->digest_at_ms ? timeout_ms : state->digest_at_ms;
 }

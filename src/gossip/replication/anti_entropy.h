@@ -11,8 +11,8 @@
 struct gv_peer_session;
 
 struct gv_anti_entropy {
-    uint64_t started_at_ms;
-    uint64_t digest_at_ms;      /* next digest */
+    uint64_t waits_until_ms; /* the cluster exists, and has another node under our name; 0: not */
+    uint64_t digest_at_ms;   /* next digest */
     uint64_t live_digest_at_ms; /* next digest that includes the live set */
     uint64_t diverged_until_ms; /* live sets may differ though positions agree; compared often */
     uint64_t digest_count;
@@ -74,5 +74,9 @@ void gv_anti_entropy_reset_misses(struct gv_gossip *gossip);
  * into one message, those of nodes that are gone are left out first.
  */
 Mesh__Position **gv_anti_entropy_positions(struct gv_gossip *gossip, size_t *count);
+
+/** A member has told of another holder of this node's name. So the cluster exists: this node does
+ * not found one, and waits for its state beyond the usual timeout. */
+void gv_anti_entropy_wait_for_name(struct gv_gossip *gossip);
 
 #endif

@@ -335,10 +335,8 @@ void gv_replication_on_batch(struct gv_gossip *gossip, struct gv_peer_session *s
                      strcmp(session->peer->member.name, batch->origin) == 0;
     /* In a small mesh a log comes from its own node, or because we asked for it. Otherwise a member
      * could end another node's log, or skip a part of it. */
-    if (!is_direct &&
-        !gv_relay_accepts_batch(gossip, session,
-                                gv_vector_find(&gossip->vector, batch->origin, batch->boot_id))) {
-        gv_member_auth_reject(gossip, batch->origin, NULL);
+    if (!is_direct && !gv_relay_accepts_batch(gossip, session, batch)) {
+        gv_member_auth_reject(gossip, batch->origin);
         return;
     }
     struct gv_origin *origin = gv_log_gc_open(gossip, batch->origin, batch->boot_id);

@@ -8,9 +8,15 @@
  *
  *     grapevine-mesh 1
  *     incarnation 1763800000000
- *     member 10.0.0.2:39527 node-b
+ *     seeds 9131574682005371203
+ *     member 10.0.0.2:39527 node-b 6b1f...(64 hex digits of its identity)
+ *
+ * `seeds` is the sum of the ids of the node's seeds. With other seeds the node may be meant for
+ * another cluster, so the identities no longer prove that a member is of its own. Releases up to
+ * 0.6.0 neither write nor read that line or the identities.
  */
 #include "grapevine/base/buf.h"
+#include "grapevine/base/encoding.h"
 #include "grapevine/base/text.h"
 #include "mesh/mesh_internal.h"
 
@@ -29,29 +35,63 @@ static const char state_head[] = "grapevine-mesh 1";
 struct gv_saved_state {
     char path[GV_STATE_PATH_BYTES]; /* "": nothing is saved */
     uint64_t incarnation;           /* last saved */
-    struct gv_addr members[STATE_MEMBERS_MAX];
+    uint64_t seeds;                 /* last saved */
+    struct gv_gossip_seed members[STATE_MEMBERS_MAX];
     size_t member_count;
     uint64_t saved_hash; /* of what the file holds */
     uint64_t saved_at_ms;
 };
 
+static struct gv_slice take_word(struct gv_slice *line)
+{
+    const uint8_t *blank = memchr(line->data, ' ', line->len);
+    struct gv_slice word =
+        gv_slice_of(line->data, blank == NULL ? line->len : (size_t)(blank - line->data));
+    size_t taken = word.len + (blank != NULL);
+    *line = gv_slice_of(line->data + taken, line->len - taken);
+    return word;
+}
+
+static bool read_member(struct gv_slice line, struct gv_gossip_seed *member)
+{
+    *member = (struct gv_gossip_seed){.source = GV_SEED_REMEMBERED};
+    struct gv_slice addr = take_word(&line);
+    struct gv_slice name = take_word(&line);
+    struct gv_slice key = take_word(&line);
+    if (!gv_slice_equal(name, gv_slice_text("-"))) {
+        (void)gv_slice_copy_text(name, member->node, sizeof member->node);
+    }
+    for (size_t i = 0; key.len == 2 * sizeof member->identity && i < key.len; i++) {
+        int digit = gv_encoding_hex_digit(key.data[i]);
+        member->identity[i / 2] = (uint8_t)(member->identity[i / 2] * 16 + digit);
+    }
+    return gv_addr_parse(addr, 0, &member->addr) == GV_OK;
+}
+
 static void read_line(struct gv_saved_state *state, struct gv_slice line)
 {
-    const char incarnation[] = "incarnation ";
-    const char member[] = "member ";
-    if (gv_slice_starts_with(line, incarnation)) {
-        size_t skip = sizeof incarnation - 1;
-        (void)gv_slice_to_u64(gv_slice_of(line.data + skip, line.len - skip), &state->incarnation);
-    } else if (gv_slice_starts_with(line, member) && state->member_count < STATE_MEMBERS_MAX) {
-        size_t skip = sizeof member - 1;
-        struct gv_slice rest = gv_slice_of(line.data + skip, line.len - skip);
-        const uint8_t *blank = memchr(rest.data, ' ', rest.len);
-        size_t len = blank == NULL ? rest.len : (size_t)(blank - rest.data);
-        if (gv_addr_parse(gv_slice_of(rest.data, len), 0, &state->members[state->member_count]) ==
-            GV_OK) {
-            state->member_count += 1;
-        }
+    struct gv_slice word = take_word(&line);
+    if (gv_slice_equal(word, gv_slice_text("incarnation"))) {
+        (void)gv_slice_to_u64(line, &state->incarnation);
+    } else if (gv_slice_equal(word, gv_slice_text("seeds"))) {
+        (void)gv_slice_to_u64(line, &state->seeds);
+    } else if (gv_slice_equal(word, gv_slice_text("member")) &&
+               state->member_count < STATE_MEMBERS_MAX) {
+        state->member_count += read_member(line, &state->members[state->member_count]);
     }
+}
+
+static void follow_seeds(struct gv_saved_state *state, const struct gv_config *config)
+{
+    struct gv_seed_ids ids = gv_seeds_identify(config);
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < ids.count; i++) {
+        sum += ids.ids[i];
+    }
+    for (size_t i = 0; sum != state->seeds && i < state->member_count; i++) {
+        memset(state->members[i].identity, 0, sizeof state->members[i].identity);
+    }
+    state->seeds = sum;
 }
 
 /* Unknown lines are skipped: the file may come from another version. */
@@ -121,7 +161,9 @@ enum gv_err gv_saved_state_open(struct gv_mesh *mesh)
         /* Event: The directory of --state-dir cannot be created. */
         gv_log(GV_LOG_WARN, "state.unmade", GV_STR("dir", dir), GV_STR("why", strerror(errno)));
     }
-    return read_file(state);
+    enum gv_err err = read_file(state);
+    follow_seeds(state, mesh->options.config);
+    return err;
 }
 
 bool gv_state_dir_write(int fd, struct gv_slice text)
@@ -169,12 +211,25 @@ bool gv_saved_state_replace_file(const char *path, struct gv_slice text)
     return gv_state_dir_replace(path, write_slice, &text);
 }
 
+static enum gv_err write_member(struct gv_buf *text, const struct gv_addr *addr, const char *name,
+                                const uint8_t identity[GV_GOSSIP_IDENTITY_BYTES])
+{
+    char where[GV_ADDR_TEXT_BYTES];
+    char key[2 * GV_GOSSIP_IDENTITY_BYTES + 1] = "";
+    for (size_t i = 0; i < GV_GOSSIP_IDENTITY_BYTES; i++) {
+        gv_text_hex(identity[i], 2, key + 2 * i);
+    }
+    return gv_buf_append_format(text, "member %s %s %s\n", gv_addr_format(addr, where),
+                                name[0] != '\0' ? name : "-", key);
+}
+
 static enum gv_err write_text(const struct gv_mesh *mesh, struct gv_buf *text)
 {
     const struct gv_mesh_view *now = gv_view_last(mesh);
-    enum gv_err err = gv_buf_append_format(text, "%s\nincarnation %llu\n", state_head,
-                                           (unsigned long long)mesh->saved_state->incarnation);
-    char addr[GV_ADDR_TEXT_BYTES];
+    const struct gv_saved_state *state = mesh->saved_state;
+    enum gv_err err = gv_buf_append_format(text, "%s\nincarnation %llu\nseeds %llu\n", state_head,
+                                           (unsigned long long)state->incarnation,
+                                           (unsigned long long)state->seeds);
     uint32_t written = 0;
     for (uint32_t i = 0; i < now->member_count && written < STATE_MEMBERS_MAX; i++) {
         const struct gv_member *member = &now->members[i];
@@ -184,14 +239,13 @@ static enum gv_err write_text(const struct gv_mesh *mesh, struct gv_buf *text)
         }
         written += 1;
         if (err == GV_OK) {
-            err = gv_buf_append_format(text, "member %s %s\n",
-                                       gv_addr_format(&member->gossip_addr, addr), member->name);
+            err = write_member(text, &member->gossip_addr, member->name, member->identity);
         }
     }
     /* No other member is known yet: keep those of the file. */
-    for (size_t i = 0; written == 0 && err == GV_OK && i < mesh->saved_state->member_count; i++) {
-        err = gv_buf_append_format(text, "member %s -\n",
-                                   gv_addr_format(&mesh->saved_state->members[i], addr));
+    for (size_t i = 0; written == 0 && err == GV_OK && i < state->member_count; i++) {
+        const struct gv_gossip_seed *member = &state->members[i];
+        err = write_member(text, &member->addr, member->node, member->identity);
     }
     return err;
 }
@@ -240,12 +294,13 @@ uint64_t gv_saved_state_incarnation(struct gv_mesh *mesh, uint64_t wall_ms)
     return state->incarnation;
 }
 
-size_t gv_saved_state_members(const struct gv_mesh *mesh, struct gv_addr *addrs, size_t room)
+size_t gv_saved_state_members(const struct gv_mesh *mesh, struct gv_gossip_seed *members,
+                              size_t room)
 {
     const struct gv_saved_state *state = mesh->saved_state;
     size_t count = state->member_count < room ? state->member_count : room;
     if (count > 0) {
-        memcpy(addrs, state->members, count * sizeof addrs[0]);
+        memcpy(members, state->members, count * sizeof members[0]);
     }
     return count;
 }

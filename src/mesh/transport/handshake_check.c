@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 static void write_fingerprint(uint64_t fingerprint, char value[GV_HANDSHAKE_CHECK_VALUE_BYTES])
 {
@@ -12,6 +13,24 @@ static void write_fingerprint(uint64_t fingerprint, char value[GV_HANDSHAKE_CHEC
     _Static_assert(GV_KEY_ID_TEXT_BYTES <= GV_HANDSHAKE_CHECK_VALUE_BYTES, "an id fits");
     memcpy(id.bytes, &fingerprint, sizeof id.bytes);
     (void)gv_key_id_format(id, value);
+}
+
+static void write_time(uint64_t wall_ms, char value[GV_HANDSHAKE_CHECK_VALUE_BYTES])
+{
+    time_t seconds = (time_t)(wall_ms / 1000);
+    struct tm day;
+    if (gmtime_r(&seconds, &day) == NULL ||
+        strftime(value, GV_HANDSHAKE_CHECK_VALUE_BYTES, "%Y-%m-%dT%H:%M:%SZ", &day) == 0) {
+        (void)snprintf(value, GV_HANDSHAKE_CHECK_VALUE_BYTES, "%s", "out of range");
+    }
+}
+
+/* An incarnation begins as the time of its node's start. */
+static bool starts_in_future_of(const struct gv_gossip_hello *one,
+                                const struct gv_gossip_hello *other)
+{
+    return other->wall_ms != 0 && one->incarnation > other->wall_ms &&
+           one->incarnation - other->wall_ms > GV_INCARNATION_AHEAD_MAX_MS;
 }
 
 static void check_hello(const struct gv_gossip_hello *mine, const struct gv_gossip_hello *theirs,
@@ -41,6 +60,11 @@ static void check_hello(const struct gv_gossip_hello *mine, const struct gv_goss
                        mine->protocol_max);
         (void)snprintf(check->theirs, GV_HANDSHAKE_CHECK_VALUE_BYTES, "%u..%u",
                        theirs->protocol_min, theirs->protocol_max);
+    } else if (starts_in_future_of(mine, theirs) || starts_in_future_of(theirs, mine)) {
+        check->refusal = GV_REFUSAL_CLOCK;
+        check->what = "clock";
+        write_time(mine->wall_ms, check->ours);
+        write_time(theirs->wall_ms != 0 ? theirs->wall_ms : theirs->incarnation, check->theirs);
     }
 }
 
@@ -91,6 +115,7 @@ const char *gv_handshake_check_advice(const struct gv_handshake_check *check)
                         "--mesh-keyring file of a node that took part in the rotation"},
         {"key", "give both the same --mesh-keyring file; after a rotation that of a node that "
                 "took part"},
+        {"clock", "the clocks differ by more than a day: synchronize them; no restart is needed"},
         {"protocol", "bring both to the same version"},
         {"session_version", "bring both to the same version"},
     };
@@ -116,6 +141,12 @@ void gv_handshake_check_count(struct gv_mesh_counters *counters, enum gv_refusal
         break;
     case GV_REFUSAL_KEY:
         counters->refused_key += 1;
+        break;
+    case GV_REFUSAL_CLOCK:
+        counters->refused_clock += 1;
+        break;
+    case GV_REFUSAL_STRANGER:
+        counters->refused_stranger += 1;
         break;
     case GV_REFUSAL_NONE:
     case GV_REFUSAL_HELLO:

@@ -17,7 +17,9 @@ enum gv_refusal {
     GV_REFUSAL_BLOCK = 2,
     GV_REFUSAL_PROTOCOL = 3,
     GV_REFUSAL_KEY = 4,
-    GV_REFUSAL_HELLO = 5
+    GV_REFUSAL_HELLO = 5,
+    GV_REFUSAL_CLOCK = 6,
+    GV_REFUSAL_STRANGER = 7
 };
 
 struct gv_handshake_check {

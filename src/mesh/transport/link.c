@@ -141,7 +141,7 @@ static void refuse(struct gv_link *link, const struct gv_handshake_check *check)
         /* Event: Two nodes cannot form a cluster, and `what` names the difference. `key`: copy the
          * key ring of a running node. `fingerprint`: the keys are the same but their files are not;
          * copy the whole key ring of a node that took part in the rotation. `protocol`: their
-         * versions have no mesh protocol in common. */
+         * versions have no mesh protocol in common. `clock`: synchronize the clocks. */
         gv_log(GV_LOG_ERROR, "mesh.refused", GV_STR("peer", peer),
                GV_STR("addr", gv_addr_format(&link->addr, where)), GV_STR("what", check->what),
                GV_STR("ours", check->ours), GV_STR("theirs", check->theirs),
@@ -153,10 +153,48 @@ static void refuse(struct gv_link *link, const struct gv_handshake_check *check)
     if (gv_session_refuse(link->session, check->refusal, text, &link->out) != GV_OK) {
         gv_buf_clear(&link->out);
     }
-    if (link->outgoing) {
+    /* All else needs a restart of one of the two, whereas a clock can be set at any moment. */
+    if (link->outgoing && check->refusal != GV_REFUSAL_CLOCK) {
         gv_backoff_add(&link->links->backoff, &link->addr, now_ms());
     }
     gv_link_end(link);
+}
+
+static void note_stranger(struct gv_link *link)
+{
+    char addr[GV_ADDR_TEXT_BYTES];
+    gv_handshake_check_count(&link->links->mesh->counters, GV_REFUSAL_STRANGER);
+    if (may_log(link, "mesh.stranger")) {
+        /* Event: A node of another cluster has answered at an address that a member of this one
+         * had, or has looked for such a member here. The clusters stay apart. If the two nodes
+         * belong together, give them a seed in common. */
+        gv_log(
+            GV_LOG_WARN, "mesh.stranger", GV_STR("peer", link->hello.node),
+            GV_STR("addr", gv_addr_format(&link->addr, addr)), GV_FLAG("outgoing", link->outgoing),
+            GV_STR("advice", "none if it is of another cluster; else give both the same --seeds"));
+    }
+}
+
+/* Let the engine see who has answered its call. false: the link has ended. */
+static bool screen(struct gv_link *link)
+{
+    struct gv_mesh *mesh = link->links->mesh;
+    link->hello.dialed = link->addr;
+    enum gv_screening screening = gv_gossip_screen(mesh->gossip, &link->hello, gv_mesh_now());
+    if (screening == GV_SCREENING_ADMIT) {
+        return true;
+    }
+    if (screening == GV_SCREENING_STRANGER) {
+        note_stranger(link);
+        if (gv_session_refuse(link->session, GV_REFUSAL_STRANGER,
+                              "stranger: my seeds do not lead to you", &link->out) == GV_OK) {
+            gv_link_flush(link);
+        }
+    }
+    (void)gv_link_detach(link);
+    gv_stream_finish(link->stream, GV_LINK_LINGER_MS);
+    gv_mesh_settle(mesh);
+    return false;
 }
 
 /* End a session in which the peer broke the protocol, or refused this node. */
@@ -225,9 +263,6 @@ static void become_open(struct gv_link *link)
     }
     gv_backoff_remove(&links->backoff, &link->addr);
     mesh->counters.sessions_opened += 1;
-    if (link->outgoing) {
-        link->hello.dialed = link->addr;
-    }
     gv_datagrams_allow(mesh->datagrams, link->hello.node, link->hello.boot_id);
     char addr[GV_ADDR_TEXT_BYTES];
     /* Event: A connection to another node is open, and the handshake has succeeded. */
@@ -250,6 +285,8 @@ static void handle_event(struct gv_link *link, const struct gv_session_event *ev
         gv_handshake_check_make(link, event, &check);
         if (check.refusal != GV_REFUSAL_NONE) {
             refuse(link, &check);
+        } else if (link->outgoing && !screen(link)) {
+            break;
         } else if (gv_session_accept(link->session, &link->out) != GV_OK) {
             abort_session(link, "unacceptable", gv_slice_of(NULL, 0));
         } else {
@@ -274,7 +311,12 @@ static void handle_event(struct gv_link *link, const struct gv_session_event *ev
         break;
     }
     case GV_SESSION_REFUSED:
-        abort_session(link, "refused by the peer", event->bytes);
+        if (event->code == GV_REFUSAL_STRANGER && !link->outgoing) {
+            note_stranger(link);
+            gv_link_end(link);
+        } else {
+            abort_session(link, "refused by the peer", event->bytes);
+        }
         break;
     }
 }

@@ -4,19 +4,20 @@
  * A seed is "host:port", "[v6]:port", a name that has many addresses, or "srv:_name._proto.domain".
  * Names are resolved again and again, as often as their TTL says but at least every 30 s, so that a
  * cluster behind DNS is found whenever it appears. A successful answer replaces the last one of the
- * same seed; after a failure the last one stays. The engine recognises the addresses of this node.
+ * same seed; after a failure the last one stays, but only as a remembered one. The engine
+ * recognises the addresses of this node.
  */
 #include "grapevine/mesh/seeds.h"
 
 #include "mesh/mesh_internal.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
 #define SEED_WAIT_MIN_MS 5000
 #define SEED_WAIT_MAX_MS 30000
 #define SEED_SAVED_MAX   64   /* members known before the last restart */
-#define SEED_ADDRS_MAX   1024 /* addresses handed to the engine */
 #define SEED_UPDATES_MAX 1024 /* calls of gv_mesh_set_seeds() that wait */
 
 struct discovered {
@@ -29,7 +30,8 @@ struct seed {
     struct gv_timer *timer; /* NULL for a numeric seed */
     struct gv_addr *addrs;  /* owned; the last answer */
     size_t addr_count;
-    bool is_resolved; /* at least once */
+    bool is_resolved;           /* at least once */
+    enum gv_seed_source source; /* of `addrs` */
     struct gv_seed_name name;
 };
 
@@ -41,7 +43,7 @@ struct gv_seeds {
     struct seed *items;            /* owned */
     size_t count;                  /* parsed */
     size_t room;                   /* allocated */
-    struct gv_addr saved[SEED_SAVED_MAX];
+    struct gv_gossip_seed saved[SEED_SAVED_MAX];
     size_t saved_count;
     uint32_t lookup_count; /* under way; the last one frees the struct when it is closing */
     bool closing;
@@ -107,34 +109,74 @@ uint64_t gv_seed_wait_ms(enum gv_err err, uint32_t ttl_s)
     return wait_ms > SEED_WAIT_MAX_MS ? SEED_WAIT_MAX_MS : wait_ms;
 }
 
-static size_t add_addrs(struct gv_addr *all, size_t count, const struct gv_addr *some, size_t more)
+struct seed_list {
+    struct gv_gossip_seed items[GV_GOSSIP_SEEDS_MAX];
+    size_t count;
+};
+
+/* An address that comes from several sources counts as of the most trusted one. */
+static void add_seed(struct seed_list *list, const struct gv_gossip_seed *seed)
 {
-    for (size_t i = 0; i < more && count < SEED_ADDRS_MAX; i++) {
-        bool is_new = true;
-        for (size_t k = 0; is_new && k < count; k++) {
-            is_new = !gv_addr_equal(&all[k], &some[i]);
-        }
-        if (is_new) {
-            all[count++] = some[i];
+    for (size_t i = 0; i < list->count; i++) {
+        if (gv_addr_equal(&list->items[i].addr, &seed->addr)) {
+            list->items[i] = seed->source < list->items[i].source ? *seed : list->items[i];
+            return;
         }
     }
-    return count;
+    if (list->count < GV_GOSSIP_SEEDS_MAX) {
+        list->items[list->count++] = *seed;
+    }
+}
+
+static void add_addrs(struct seed_list *list, const struct gv_addr *addrs, size_t count,
+                      enum gv_seed_source source)
+{
+    for (size_t i = 0; i < count; i++) {
+        add_seed(list, &(struct gv_gossip_seed){.addr = addrs[i], .source = source});
+    }
 }
 
 /* Give the engine all addresses that are known now. */
 static void publish_addresses(struct gv_seeds *seeds)
 {
-    struct gv_addr all[SEED_ADDRS_MAX];
-    size_t count = 0;
+    struct seed_list list = {.count = 0};
     for (size_t i = 0; i < seeds->count; i++) {
-        count = add_addrs(all, count, seeds->items[i].addrs, seeds->items[i].addr_count);
+        const struct seed *seed = &seeds->items[i];
+        add_addrs(&list, seed->addrs, seed->addr_count, seed->source);
     }
     if (seeds->discovered != NULL) {
-        count = add_addrs(all, count, seeds->discovered->addrs, seeds->discovered->count);
+        add_addrs(&list, seeds->discovered->addrs, seeds->discovered->count, GV_SEED_GIVEN);
     }
-    count = add_addrs(all, count, seeds->saved, seeds->saved_count);
-    gv_gossip_seeds(seeds->mesh->gossip, all, count, gv_mesh_now());
+    for (size_t i = 0; i < seeds->saved_count; i++) {
+        add_seed(&list, &seeds->saved[i]);
+    }
+    gv_gossip_seeds(seeds->mesh->gossip, list.items, list.count, gv_mesh_now());
     gv_mesh_settle(seeds->mesh);
+}
+
+struct gv_seed_ids gv_seeds_identify(const struct gv_config *config)
+{
+    struct gv_seed_ids ids = {.count = 0};
+    for (size_t i = 0; i < config->seeds.count; i++) {
+        struct gv_seed_name name;
+        char text[sizeof name.host + sizeof ":65535"];
+        if (gv_seed_parse(gv_slice_text(config->seeds.items[i]), config->mesh_port, &name) !=
+            GV_OK) {
+            continue;
+        }
+        size_t len = strlen(name.host);
+        len -= name.host[len - 1] == '.';
+        for (size_t at = 0; at < len; at++) {
+            name.host[at] = (char)tolower((unsigned char)name.host[at]);
+        }
+        if (name.is_numeric) {
+            (void)gv_addr_format(&name.addr, text);
+        } else {
+            (void)snprintf(text, sizeof text, "%.*s:%u", (int)len, name.host, (unsigned)name.port);
+        }
+        gv_seed_ids_add(&ids, gv_slice_text(text), !name.is_numeric);
+    }
+    return ids;
 }
 
 static void on_discovered(void *owner, void *message)
@@ -204,8 +246,14 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
                    GV_UINT("addresses", count));
         }
         seed->is_resolved = true;
+        seed->source = GV_SEED_RESOLVED;
         publish_addresses(seeds);
-    } else if (gv_mesh_may_log(seeds->mesh, "seed.unresolved", seed->name.host)) {
+    } else if (seed->source == GV_SEED_RESOLVED) {
+        seed->source = GV_SEED_REMEMBERED;
+        publish_addresses(seeds);
+    }
+    if (seed->source != GV_SEED_RESOLVED &&
+        gv_mesh_may_log(seeds->mesh, "seed.unresolved", seed->name.host)) {
         /* Event: The DNS name of a seed cannot be resolved. The node keeps trying. */
         gv_log(GV_LOG_WARN, "seed.unresolved", GV_STR("seed", seed->name.host), GV_ERR(err));
     }

@@ -119,7 +119,8 @@ static const struct counter_column counter_columns[] = {
     {"#NONSENSE", {"malformed", "frames_broken", "sessions_silent"}},
     {"#FORGED", {"forged", "packets_unsealed", "packets_replayed"}},
     {"#REFUSED-PEERS",
-     {"refused_cluster", "refused_block", "refused_protocol", "refused_key", "refused_handshake"}},
+     {"refused_cluster", "refused_block", "refused_protocol", "refused_key", "refused_clock",
+      "refused_handshake"}},
 };
 #define COUNTER_COLUMN_COUNT (sizeof counter_columns / sizeof counter_columns[0])
 

@@ -169,18 +169,17 @@ static void of_two_nodes_with_one_name_the_newer_stops(void)
     gv_world_end(&world);
 }
 
-/* With a copied --state-dir both have the same key, so the later start counts as a restart of the
- * node. */
-static void of_two_nodes_with_one_name_and_key_the_older_stops(void)
+/* With a copied --state-dir both have the same key. */
+static void of_two_nodes_with_one_name_and_key_the_copy_stops(void)
 {
     char folder[300];
     (void)snprintf(folder, sizeof folder, "%s/twins", gv_test_folder());
     const char *const flags[] = {"--node-name", "twin", "--state-dir", folder, NULL};
     struct gv_world_node *older = start(1, flags);
     struct gv_world_node *newer = gv_world_add_node(&world, flags);
-    CU_ASSERT_EQUAL(gv_process_wait(&older->process), 1);
-    CU_ASSERT_TRUE(gv_process_has_said(&older->process, "mesh.conflict"));
-    CU_ASSERT_EQUAL(gv_talk_get(newer->port, "/liveness"), 200);
+    CU_ASSERT_EQUAL(gv_process_wait(&newer->process), 1);
+    CU_ASSERT_TRUE(gv_process_has_said(&newer->process, "empty --state-dir"));
+    CU_ASSERT_EQUAL(gv_talk_get(older->port, "/liveness"), 200);
     gv_world_end(&world);
 }
 
@@ -192,4 +191,4 @@ GV_SUITE("integration/node", GV_CASE(without_workers_a_node_is_alive_but_not_rea
          GV_CASE(a_second_signal_stops_the_node_at_once_with_1),
          GV_CASE(a_drain_ends_at_its_timeout), GV_CASE(a_port_in_use_is_an_error_that_names_it),
          GV_CASE(of_two_nodes_with_one_name_the_newer_stops),
-         GV_CASE(of_two_nodes_with_one_name_and_key_the_older_stops))
+         GV_CASE(of_two_nodes_with_one_name_and_key_the_copy_stops))

@@ -286,13 +286,14 @@ static void the_first_node_by_name_of_a_new_cluster_waits_only_for_every_state(v
 
 static void the_first_node_of_a_new_cluster_tries_every_seed_before_it_is_ready(void)
 {
-    struct gv_addr seeds[] = {gv_peer_addr(2001), gv_peer_addr(4000)}; /* the first is its own */
+    struct gv_gossip_seed seeds[] = {{.addr = gv_peer_addr(2001)},
+                                     {.addr = gv_peer_addr(4000)}}; /* the first is its own */
     begin_joining();
     gv_gossip_seeds(here, seeds, 2, now);
     connect_peer("x", 2, 20, 1);
     send_state(1, false);
     CU_ASSERT_FALSE(gv_gossip_is_ready(here));
-    gv_gossip_closed(here, 0, &seeds[1], false, now);
+    gv_gossip_closed(here, 0, &seeds[1].addr, false, now);
     advance(0);
     CU_ASSERT_TRUE(gv_gossip_is_ready(here));
     end();

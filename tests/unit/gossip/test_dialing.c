@@ -11,8 +11,7 @@ static void fail_attempt(uint16_t port)
 
 static void set_seed(uint16_t port)
 {
-    struct gv_addr addr = gv_peer_addr(port);
-    gv_gossip_seeds(here, &addr, 1, now);
+    gv_gossip_seeds(here, &(struct gv_gossip_seed){.addr = gv_peer_addr(port)}, 1, now);
 }
 
 static void accept_session(uint64_t session, struct gv_gossip_hello hello)
@@ -67,7 +66,7 @@ static void an_attempt_without_an_answer_is_repeated_after_ten_seconds(void)
     CU_ASSERT_STRING_EQUAL(when("dial x"), "0 10000 20000");
     CU_ASSERT_STRING_EQUAL(when("dial :4000"), "0 10000 20000");
     CU_ASSERT_EQUAL(gv_peer_manager_failed_at_ms(gv_members_find(here, "x")), marked_at_ms + 20000);
-    CU_ASSERT_TRUE(gv_peer_manager_has_tried_seeds(here));
+    CU_ASSERT_TRUE(gv_seed_list_has_tried_all(here));
     end();
 }
 
@@ -90,10 +89,10 @@ static void the_first_three_attempts_at_a_seed_follow_quickly(void)
 
 static void a_node_has_up_to_256_seeds(void)
 {
-    struct gv_addr seeds[257];
+    struct gv_gossip_seed seeds[257];
     begin_with("");
     for (uint16_t i = 0; i < 257; i++) {
-        seeds[i] = gv_peer_addr(SEED_PORT + i);
+        seeds[i] = (struct gv_gossip_seed){.addr = gv_peer_addr(SEED_PORT + i)};
     }
     gv_gossip_seeds(here, seeds, 257, now);
     CU_ASSERT_EQUAL(how_often("dial"), 256);
@@ -103,14 +102,50 @@ static void a_node_has_up_to_256_seeds(void)
 static void a_seed_rests_while_the_node_that_answered_there_is_connected(void)
 {
     begin_with("");
-    set_seed(SEED_PORT);
-    complete_attempt(1, hello_of("a", 2, 20), SEED_PORT);
+    set_seed(2002);
+    complete_attempt(1, hello_of("a", 2, 20), 2002);
     chat(12);
-    CU_ASSERT_STRING_EQUAL(did("dial"), "dial :4000");
+    CU_ASSERT_STRING_EQUAL(did("dial"), "dial :2002");
     mark();
     gv_gossip_closed(here, 1, NULL, false, now);
+    pass(400);
+    fail_attempt(2002);
+    member_named("a")->gossip_addr.port = 2003; /* so that only the seed leads there */
     pass(2500);
-    CU_ASSERT_EQUAL(how_often("dial :4000"), 1);
+    CU_ASSERT_EQUAL(how_often("dial :2002"), 1);
+    end();
+}
+
+/* For so many seconds, each attempt at the seed is answered at once. Returns how many there were.
+ */
+static size_t answer_seed(struct gv_gossip_hello hello, uint32_t seconds)
+{
+    size_t count = 0;
+    hello.dialed = gv_peer_addr(SEED_PORT);
+    for (uint32_t tenth = 0; tenth < 10 * seconds; tenth++) {
+        for (; count < how_often("dial :4000"); count++) {
+            CU_ASSERT_EQUAL(gv_gossip_screen(here, &hello, now), GV_SCREENING_NEEDLESS);
+            pass(0);
+        }
+        pass(100);
+        for (uint32_t i = gv_sessions_count(here); i-- > 0;) {
+            send_nothing(gv_sessions_at(here, i)->id);
+        }
+    }
+    return count;
+}
+
+static void a_seed_that_may_be_a_load_balancer_is_dialed_ever_more_rarely(void)
+{
+    begin_with("");
+    set_seed(SEED_PORT);
+    complete_attempt(1, hello_of("a", 2, 20), SEED_PORT);
+    mark();
+    size_t early = answer_seed(hello_of("a", 2, 20), 80);
+    mark();
+    size_t late = answer_seed(hello_of("a", 2, 20), 180);
+    CU_ASSERT_EQUAL(early, 8);
+    CU_ASSERT_EQUAL(late, 3);
     end();
 }
 
@@ -118,30 +153,45 @@ static void a_seed_rests_while_a_member_with_its_address_is_connected_or_dialed(
 {
     begin_with("a");
     introduce(1, "x", 7);
-    struct gv_addr seeds[] = {member_named("a")->gossip_addr, member_named("x")->gossip_addr,
-                              member_named("here")->gossip_addr};
+    struct gv_gossip_seed seeds[] = {{.addr = member_named("a")->gossip_addr},
+                                     {.addr = member_named("x")->gossip_addr},
+                                     {.addr = member_named("here")->gossip_addr}};
     gv_gossip_seeds(here, seeds, 3, now);
     chat(5);
     CU_ASSERT_STRING_EQUAL(did("dial"), "dial x:3007");
     end();
 }
 
-static void a_seed_at_which_this_node_answers_is_never_dialed_again(void)
+static void a_node_that_reaches_itself_eight_times_is_ready_and_keeps_looking(void)
 {
     struct gv_gossip_hello own;
     fixture_options.expects_seeds = true;
     begin_with("");
     CU_ASSERT_TRUE(gv_gossip_is_alone(here));
     set_seed(SEED_PORT);
-    CU_ASSERT_TRUE(gv_gossip_is_alone(here));
     gv_gossip_hello(here, &own);
-    complete_attempt(1, own, SEED_PORT);
-    CU_ASSERT_STRING_EQUAL(did("close"), "close here #1 own address");
+    own.dialed = gv_peer_addr(SEED_PORT);
+    for (size_t i = 1; i <= 8; i++) {
+        CU_ASSERT_EQUAL(how_often("dial"), i);
+        CU_ASSERT_TRUE(gv_gossip_is_alone(here));
+        CU_ASSERT_FALSE(gv_gossip_is_ready(here));
+        CU_ASSERT_EQUAL(gv_gossip_screen(here, &own, now), GV_SCREENING_NEEDLESS);
+        advance(0);
+    }
     CU_ASSERT_FALSE(gv_gossip_is_alone(here));
-    advance(0);
     CU_ASSERT_TRUE(gv_gossip_is_ready(here));
-    pass(12000);
-    CU_ASSERT_EQUAL(how_often("dial"), 1);
+    mark();
+    CU_ASSERT_EQUAL(answer_seed(own, 80), 8);
+    end();
+}
+
+static void a_session_with_this_very_node_is_closed(void)
+{
+    struct gv_gossip_hello own;
+    begin_with("");
+    gv_gossip_hello(here, &own);
+    accept_session(1, own);
+    CU_ASSERT_STRING_EQUAL(did(""), "close here #1 own address");
     end();
 }
 
@@ -239,8 +289,8 @@ static void a_restarted_peer_ends_the_sessions_of_its_earlier_start_but_not_the_
     struct gv_gossip_hello restarted = hello_of("a", 2, 21);
     restarted.incarnation += 1;
     begin_with("a");
-    accept_session(2, restarted);
-    accept_session(3, hello_of("a", 2, 20));
+    complete_attempt(2, restarted, 2002);
+    complete_attempt(3, hello_of("a", 2, 20), 2002);
     CU_ASSERT_STRING_EQUAL(did("close"), "close a #1 older start of the peer");
     gv_gossip_closed(here, 2, NULL, false, now);
     gv_gossip_closed(here, 3, NULL, true, now);
@@ -300,40 +350,123 @@ static void a_hello_is_the_whole_record_of_its_node(void)
 
 /* ---- two nodes with one name ---- */
 
-/* Does `here` stop when it meets a node with its name, which started `later_ms` after it? */
-static bool stops_for(bool is_ready, uint8_t key, int later_ms, uint64_t boot_id)
+enum {
+    OWN_KEY = 1,
+    OTHER_KEY = 2
+};
+
+/* Does `here` stop when it meets `twin`, which started `later_ms` after it? */
+static bool stops_for(bool is_synced, struct gv_gossip_hello twin, int later_ms)
 {
-    fixture_options.expects_seeds = !is_ready;
+    fixture_options.expects_seeds = !is_synced;
     begin_with("");
-    struct gv_gossip_hello twin = hello_of("here", key, boot_id);
     twin.incarnation = member_named("here")->incarnation + (uint64_t)later_ms;
+    twin.started_ms = twin.started_ms != 0 ? twin.incarnation : 0;
     accept_session(1, twin);
     CU_ASSERT_STRING_EQUAL(did("close"), "close here #1 two nodes of one name");
-    bool has_stopped = how_often("node.conflict here") == 1;
+    bool has_stopped = how_often(twin.identity[0] == OWN_KEY ? "copy here" : "name here") == 1;
     CU_ASSERT_EQUAL(here->stopped, has_stopped);
+    if (!has_stopped && twin.identity[0] == OWN_KEY) {
+        CU_ASSERT_EQUAL(how_often("mesh.copied"), 1);
+        GV_ASSERT_THAT(member_named("here")->incarnation, >, twin.incarnation);
+    }
     end();
     return has_stopped;
 }
 
-static void of_two_starts_with_one_key_the_older_one_stops(void)
+static struct gv_gossip_hello twin_with(uint8_t key, bool is_synced, uint64_t boot_id)
 {
-    CU_ASSERT_TRUE(stops_for(true, 1, 1, 0));
-    CU_ASSERT_FALSE(stops_for(false, 1, -1, 2));
-    CU_ASSERT_TRUE(stops_for(true, 1, 0, 2)); /* the boot id decides a tie */
-    CU_ASSERT_FALSE(stops_for(true, 1, 0, 0));
+    struct gv_gossip_hello twin = hello_of("here", key, boot_id);
+    twin.synced = is_synced;
+    return twin;
 }
 
-static void with_two_keys_only_a_newcomer_stops_and_only_for_an_older_node(void)
+static void a_node_without_the_state_stops_for_one_with_it_whichever_is_older(void)
 {
-    CU_ASSERT_TRUE(stops_for(false, 2, -1, 2));
-    CU_ASSERT_FALSE(stops_for(false, 2, 1, 2));
-    CU_ASSERT_FALSE(stops_for(true, 2, -1, 2));
-    CU_ASSERT_FALSE(stops_for(true, 2, 1, 2));
+    for (uint8_t key = OWN_KEY; key <= OTHER_KEY; key++) {
+        for (int later_ms = -1; later_ms <= 1; later_ms++) {
+            CU_ASSERT_TRUE(stops_for(false, twin_with(key, true, 2), later_ms));
+            CU_ASSERT_FALSE(stops_for(true, twin_with(key, false, 2), later_ms));
+        }
+    }
+}
+
+static void among_equals_the_later_start_stops(void)
+{
+    for (int is_synced = 0; is_synced <= 1; is_synced++) {
+        CU_ASSERT_TRUE(stops_for(is_synced, twin_with(OWN_KEY, is_synced, 2), -1));
+        CU_ASSERT_FALSE(stops_for(is_synced, twin_with(OWN_KEY, is_synced, 0), 1));
+        CU_ASSERT_TRUE(stops_for(is_synced, twin_with(OWN_KEY, is_synced, 0), 0));
+        CU_ASSERT_FALSE(stops_for(is_synced, twin_with(OWN_KEY, is_synced, 2), 0));
+    }
+    CU_ASSERT_TRUE(stops_for(false, twin_with(OTHER_KEY, false, 2), -1));
+    CU_ASSERT_FALSE(stops_for(false, twin_with(OTHER_KEY, false, 2), 1));
+}
+
+static void another_key_never_stops_a_node_that_has_the_state(void)
+{
+    CU_ASSERT_FALSE(stops_for(true, twin_with(OTHER_KEY, true, 2), -1));
+}
+
+static void a_node_of_an_old_release_stops_only_a_newcomer_with_another_key(void)
+{
+    struct gv_gossip_hello copy = twin_with(OWN_KEY, false, 2);
+    struct gv_gossip_hello other = twin_with(OTHER_KEY, false, 2);
+    copy.started_ms = other.started_ms = 0;
+    CU_ASSERT_FALSE(stops_for(true, copy, 1));
+    CU_ASSERT_FALSE(stops_for(false, copy, -1)); /* that one stops for this one */
+    CU_ASSERT_TRUE(stops_for(false, other, -1));
+    CU_ASSERT_FALSE(stops_for(false, other, 1));
+    CU_ASSERT_FALSE(stops_for(true, other, -1));
+}
+
+static void a_second_start_of_a_member_is_turned_away_until_the_first_is_suspect(void)
+{
+    struct gv_gossip_hello copy = hello_of("a", 2, 21);
+    copy.incarnation += 1;
+    begin_with("a");
+    gv_dissemination_stop_piggyback(here);
+    accept_session(2, copy);
+    CU_ASSERT_STRING_EQUAL(did(""),
+                           "ping a; session ping a; members a a=alive; close a #2 name is in use");
+    CU_ASSERT_EQUAL(member_named("a")->boot_id, 20);
+    report(1, "a", GV_MEMBER_SUSPECT, "b");
+    accept_session(3, copy);
+    CU_ASSERT_EQUAL(member_named("a")->boot_id, 21);
+    end();
+}
+
+/* When `here` is ready if it hears of another holder of its name every second, so many times. */
+static const char *ready_after_claims(uint32_t count)
+{
+    fixture_options.expects_seeds = true;
+    begin_with("");
+    connect_peer("a", 2, 20, 1);
+    struct gv_member holder = *member_named("here");
+    holder.boot_id = 2;
+    holder.incarnation -= 1;
+    holder.status = GV_MEMBER_DEAD;
+    for (uint32_t second = 0; second < 70; second++) {
+        if (second < count) {
+            send_record(1, holder, "");
+        }
+        chat(1);
+    }
+    const char *time = when("node.synced");
+    end();
+    return time;
+}
+
+static void a_node_waits_up_to_a_minute_for_its_name(void)
+{
+    CU_ASSERT_STRING_EQUAL(ready_after_claims(0), "5000");
+    CU_ASSERT_STRING_EQUAL(ready_after_claims(51), "59000");
+    CU_ASSERT_STRING_EQUAL(ready_after_claims(70), "60000");
 }
 
 static void a_node_that_has_stopped_only_refuses_sessions(void)
 {
-    struct gv_gossip_hello twin = hello_of("here", 1, 2);
+    struct gv_gossip_hello twin = older_copy();
     begin_with("a");
     accept_session(2, twin);
     mark();
@@ -405,7 +538,9 @@ GV_SUITE("gossip/dialing", GV_CASE(a_new_member_is_dialed_at_once_and_then_about
          GV_CASE(a_node_has_up_to_256_seeds),
          GV_CASE(a_seed_rests_while_the_node_that_answered_there_is_connected),
          GV_CASE(a_seed_rests_while_a_member_with_its_address_is_connected_or_dialed),
-         GV_CASE(a_seed_at_which_this_node_answers_is_never_dialed_again),
+         GV_CASE(a_seed_that_may_be_a_load_balancer_is_dialed_ever_more_rarely),
+         GV_CASE(a_node_that_reaches_itself_eight_times_is_ready_and_keeps_looking),
+         GV_CASE(a_session_with_this_very_node_is_closed),
          GV_CASE(the_smaller_name_redials_at_once_and_the_larger_one_after_300_ms),
          GV_CASE(a_second_loss_within_two_seconds_is_not_redialed_at_once),
          GV_CASE(a_member_that_is_gone_is_dialed_after_two_seconds),
@@ -415,8 +550,12 @@ GV_SUITE("gossip/dialing", GV_CASE(a_new_member_is_dialed_at_once_and_then_about
          GV_CASE(a_restarted_peer_ends_the_sessions_of_its_earlier_start_but_not_the_reverse),
          GV_CASE(a_hello_is_refused_with_its_reason),
          GV_CASE(a_hello_is_the_whole_record_of_its_node),
-         GV_CASE(of_two_starts_with_one_key_the_older_one_stops),
-         GV_CASE(with_two_keys_only_a_newcomer_stops_and_only_for_an_older_node),
+         GV_CASE(a_node_without_the_state_stops_for_one_with_it_whichever_is_older),
+         GV_CASE(among_equals_the_later_start_stops),
+         GV_CASE(another_key_never_stops_a_node_that_has_the_state),
+         GV_CASE(a_node_of_an_old_release_stops_only_a_newcomer_with_another_key),
+         GV_CASE(a_second_start_of_a_member_is_turned_away_until_the_first_is_suspect),
+         GV_CASE(a_node_waits_up_to_a_minute_for_its_name),
          GV_CASE(a_node_that_has_stopped_only_refuses_sessions),
          GV_CASE(a_record_of_our_name_elsewhere_is_refuted_once_nobody_answers_there),
          GV_CASE(another_key_gets_a_name_when_its_holder_has_been_dead_for_a_second),

@@ -15,6 +15,10 @@ static void send_record(uint64_t session, const char *name, uint64_t boot_id)
 /* Members s1 to s4 have sessions 1 to 4. There are many more members without a session. */
 static void begin_relaying(void)
 {
+    static struct gv_gossip_detector silent; /* a suspicion would be one more changed record */
+    silent = gv_gossip_detector_default;
+    silent.probe_interval_ms = UINT32_MAX;
+    fixture_options.detector = &silent;
     begin();
     for (uint64_t session = 1; session <= SESSIONS; session++) {
         char name[8];

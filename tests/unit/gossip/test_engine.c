@@ -125,7 +125,7 @@ static void talk(uint64_t session, const struct gv_gossip_hello *hello)
     Mesh__SnapshotRequest request = MESH__SNAPSHOT_REQUEST__INIT;
     Mesh__Vector vector = MESH__VECTOR__INIT;
     state.synced = true;
-    gv_gossip_seeds(here, &hello->gossip_addr, 1, now);
+    gv_gossip_seeds(here, &(struct gv_gossip_seed){.addr = hello->gossip_addr}, 1, now);
     gv_gossip_opened(here, session, false, hello, now);
     (void)deliver(session, &GV_MESSAGE(STATE, state, &state));
     (void)gv_peer_deliver_batch(here, session, batch, now);

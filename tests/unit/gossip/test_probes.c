@@ -1,9 +1,17 @@
 /* The probes of the failure detector, packet by packet. The successor of `here` by name is `v`. */
 #include "transcript.h"
 
+static void begin_on_a_lan(struct gv_gossip_detector detector, const char *peers)
+{
+    begin_with_detector(detector, peers);
+    for (size_t i = 0; peers[i] != '\0'; i++) {
+        member_named((char[]){peers[i], '\0'})->rtt_us = 500;
+    }
+}
+
 static void begin_probing(const char *peers)
 {
-    begin_with_detector(gv_gossip_detector_default, peers);
+    begin_on_a_lan(gv_gossip_detector_default, peers);
 }
 
 /* Only the probes that the test causes are made, and no news ride on them. */
@@ -12,7 +20,7 @@ static void begin_without_rounds(const char *peers)
     struct gv_gossip_detector detector = gv_gossip_detector_default;
     detector.asks_successor = false;
     detector.random_every = UINT32_MAX;
-    begin_with_detector(detector, peers);
+    begin_on_a_lan(detector, peers);
     gv_dissemination_stop_piggyback(here);
 }
 
@@ -125,8 +133,8 @@ static void an_answer_through_a_helper_ends_the_probe_and_is_no_round_trip(void)
     answer("a", MESH__PACKET_KIND__ACK, "v");
     pass(500);
     CU_ASSERT_EQUAL(COUNTED(probes_failed), 0);
-    CU_ASSERT_EQUAL(member_named("v")->rtt_us, 0);
-    CU_ASSERT_EQUAL(member_named("a")->rtt_us, 0);
+    CU_ASSERT_EQUAL(member_named("v")->rtt_us, 500);
+    CU_ASSERT_EQUAL(member_named("a")->rtt_us, 500);
     end();
 }
 
@@ -155,32 +163,82 @@ static uint32_t rtt_us_after(uint64_t ms)
 static void the_round_trip_is_a_moving_average_of_eight(void)
 {
     begin_without_rounds("v");
+    member_named("v")->rtt_us = 0;
     CU_ASSERT_EQUAL(rtt_us_after(0), 500);
-    CU_ASSERT_EQUAL(rtt_us_after(40), (7 * 500 + 40000) / 8);
-    probe("v");
-    pass(50); /* the answer may now be that to the repeated probe */
-    answer("v", MESH__PACKET_KIND__ACK, "v");
-    CU_ASSERT_EQUAL(member_named("v")->rtt_us, (7 * 500 + 40000) / 8);
+    CU_ASSERT_EQUAL(rtt_us_after(100), (7 * 500 + 100000) / 8);
     end();
 }
 
-static const char *timeout_with_rtt(uint32_t rtt_us)
+static void the_round_trip_begins_anew_when_the_way_has_changed(void)
 {
+    begin_without_rounds("v");
+    probe("v");
+    uint64_t number = last_line("ping v")->number;
+    pass(500); /* it has failed, and so has the probe of the suspect */
+    send_datagram("v", packet_of(MESH__PACKET_KIND__ACK, number, "v"));
+    CU_ASSERT_EQUAL(member_named("v")->rtt_us, 500000);
+    pass(100);
+    CU_ASSERT_EQUAL(rtt_us_after(84), (7 * 500000 + 84000) / 8);
+    CU_ASSERT_EQUAL(rtt_us_after(70), 70000);
+    end();
+}
+
+static void an_ack_after_a_pause_is_no_round_trip(void)
+{
+    begin_without_rounds("v");
+    probe("v");
+    uint64_t number = last_line("ping v")->number;
+    pass(601);
+    send_datagram("v", packet_of(MESH__PACKET_KIND__ACK, number, "v"));
+    CU_ASSERT_EQUAL(member_named("v")->rtt_us, 500);
+    end();
+}
+
+static void without_datagrams_the_session_shows_the_round_trip(void)
+{
+    Mesh__Member self;
+    Mesh__Address addr;
+    begin_probing("v");
+    member_named("v")->rtt_us = 0;
+    pass(210);
+    Mesh__Packet ack = packet_of(MESH__PACKET_KIND__ACK, last_line("session ping")->number, "v");
+    gv_codec_member_out(member_named("v"), "", &addr, &self);
+    ack.self = &self;
+    pass(180);
+    send(1, &GV_MESSAGE(PACKET, packet, &ack));
+    CU_ASSERT_EQUAL(member_named("v")->rtt_us, 180000);
+    end();
+}
+
+/* When a silent member is probed by helpers, suspect and dead. */
+static const char *timeouts_with_rtt(uint32_t rtt_us)
+{
+    static char times[64];
     begin_without_rounds("av");
     member_named("v")->rtt_us = rtt_us;
     probe("v");
-    pass(159);
-    const char *time = when("ask");
+    pass(rtt_us / 500 < 50 ? 50 : rtt_us < 300000 ? rtt_us / 500 : 600);
+    uint64_t asked_ms = last_line("ask")->at_ms;
+    answer("a", MESH__PACKET_KIND__NACK, "v");
+    pass(7000);
+    (void)snprintf(times, sizeof times, "%" PRIu64 " %" PRIu64 " %" PRIu64, asked_ms,
+                   last_line("member.suspect v")->at_ms, last_line("member.dead v")->at_ms);
     end();
-    return time;
+    return times;
 }
 
-static void the_timeout_is_three_round_trips_between_50_and_96_ms(void)
+static void timeouts_follow_the_round_trip_up_to_300_ms(void)
 {
-    CU_ASSERT_STRING_EQUAL(timeout_with_rtt(16000), "50");
-    CU_ASSERT_STRING_EQUAL(timeout_with_rtt(17000), "51");
-    CU_ASSERT_STRING_EQUAL(timeout_with_rtt(31000), "93");
-    CU_ASSERT_STRING_EQUAL(timeout_with_rtt(33000), "96");
+    CU_ASSERT_STRING_EQUAL(timeouts_with_rtt(500), "50 160 4260");
+    CU_ASSERT_STRING_EQUAL(timeouts_with_rtt(25000), "50 160 4260");
+    CU_ASSERT_STRING_EQUAL(timeouts_with_rtt(100000), "200 600 4700");
+    CU_ASSERT_STRING_EQUAL(timeouts_with_rtt(300000), "600 1800 5900");
+    CU_ASSERT_STRING_EQUAL(timeouts_with_rtt(400000), "600 1800 5900");
+}
+
+static void the_first_probe_of_a_member_waits_longer_but_delays_no_death(void)
+{
+    CU_ASSERT_STRING_EQUAL(timeouts_with_rtt(0), "50 460 4260");
 }
 
 static void a_node_doubts_its_own_health_only_if_no_helper_answers(void)
@@ -421,7 +479,11 @@ GV_SUITE("gossip/probes",
          GV_CASE(an_answer_through_a_helper_ends_the_probe_and_is_no_round_trip),
          GV_CASE(an_answer_with_another_number_or_target_does_not_count),
          GV_CASE(the_round_trip_is_a_moving_average_of_eight),
-         GV_CASE(the_timeout_is_three_round_trips_between_50_and_96_ms),
+         GV_CASE(the_round_trip_begins_anew_when_the_way_has_changed),
+         GV_CASE(an_ack_after_a_pause_is_no_round_trip),
+         GV_CASE(without_datagrams_the_session_shows_the_round_trip),
+         GV_CASE(timeouts_follow_the_round_trip_up_to_300_ms),
+         GV_CASE(the_first_probe_of_a_member_waits_longer_but_delays_no_death),
          GV_CASE(a_node_doubts_its_own_health_only_if_no_helper_answers),
          GV_CASE(each_refutation_raises_the_health_score_up_to_7_and_each_answer_lowers_it),
          GV_CASE(the_health_score_stretches_the_timeouts_of_a_probe),

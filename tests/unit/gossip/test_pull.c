@@ -144,6 +144,7 @@ static void nothing_is_pulled_of_unknown_nodes_of_peers_or_of_this_node(void)
 
 static void the_log_of_a_third_node_is_taken_only_from_who_was_asked_in_the_last_ten_seconds(void)
 {
+    fixture_options.digest_interval_ms = 60000; /* so that it asks for no detour */
     begin_with_x("ab");
     send_operations(1, "x", X, 1, 1);
     announce_log(1, X, 1);
@@ -233,6 +234,7 @@ static void a_state_is_requested_until_all_that_was_announced_has_come(void)
 
 static void the_state_of_a_third_node_is_taken_only_from_who_was_asked_in_the_last_ten_seconds(void)
 {
+    fixture_options.digest_interval_ms = 60000; /* so that it asks for no detour */
     begin_with_x("ab");
     announce_state(1, X, 1);
     send_state_of_x(1, X, 1);

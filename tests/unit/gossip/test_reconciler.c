@@ -252,6 +252,7 @@ static const char *removal_after(bool is_restarted, uint32_t silent_sources)
 {
     begin_with_their_worker();
     if (is_restarted) {
+        gv_gossip_closed(here, 1, NULL, false, now);
         connect_peer("a", 2, 21, 2);
     }
     list_at(is_restarted ? 2 : 1, 0, silent_sources);

@@ -309,7 +309,7 @@ static void a_relaying_node_dials_only_its_neighbours_and_now_and_then_who_is_go
 static void a_relaying_node_that_leaves_or_has_stopped_tends_no_sessions_and_logs(void)
 {
     for (int has_stopped = 0; has_stopped <= 1; has_stopped++) {
-        struct gv_gossip_hello twin = hello_of("here", 1, 2);
+        struct gv_gossip_hello twin = older_copy();
         begin_in_a_tree();
         send_operations(1, "x", 7, 1, 1);
         send_operations(1, "x", 7, 2, 2); /* to be announced */

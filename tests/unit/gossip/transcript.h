@@ -350,6 +350,15 @@ static inline struct gv_gossip_hello hello_of(const char *name, uint8_t key, uin
     return hello;
 }
 
+/* The HELLO of a node that `here` is a copy of, and must give way to. */
+static inline struct gv_gossip_hello older_copy(void)
+{
+    struct gv_gossip_hello hello = hello_of("here", 1, 2);
+    hello.started_ms -= 1;
+    hello.synced = true;
+    return hello;
+}
+
 /* A member as it is, with the signature that it has. */
 static inline void send_record(uint64_t session, struct gv_member member, const char *accuser)
 {

@@ -329,6 +329,14 @@ static void finish_connect(struct world *world, uint32_t from, uint32_t to)
         world_settle(world, from);
         return;
     }
+    struct gv_gossip_hello hello[2];
+    gv_gossip_hello(caller->engine, &hello[0]);
+    gv_gossip_hello(callee->engine, &hello[1]);
+    hello[1].dialed = callee->addr;
+    if (gv_gossip_screen(caller->engine, &hello[1], world_now(world, from)) != GV_SCREENING_ADMIT) {
+        world_settle(world, from);
+        return;
+    }
     uint64_t connection = make_connection(world, from, to);
     if (world->sealing != NULL && !sealing_connect(world->sealing, connection)) {
         world->connections[connection].end[0].open = false;
@@ -337,10 +345,6 @@ static void finish_connect(struct world *world, uint32_t from, uint32_t to)
         world_settle(world, from);
         return;
     }
-    struct gv_gossip_hello hello[2];
-    gv_gossip_hello(caller->engine, &hello[0]);
-    gv_gossip_hello(callee->engine, &hello[1]);
-    hello[1].dialed = callee->addr;
     gv_gossip_opened(callee->engine, connection + 1, false, &hello[0], world_now(world, to));
     world_settle(world, to);
     if (from != to || world->connections[connection].end[0].open) {

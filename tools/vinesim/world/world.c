@@ -183,7 +183,7 @@ static void make_engine(struct world *world, uint32_t i)
     options.incarnation = node->incarnation;
     options.block_bytes = 64;
     if (node->is_legacy) {
-        options.features_off |= MESH__FEATURE__TYPED_RECORDS;
+        options.features_off |= MESH__FEATURE__TYPED_RECORDS | MESH__FEATURE__DETOURS;
         memcpy(options.version, "0.4.0", sizeof "0.4.0");
     }
     if (options.batch_cache_bytes == 0 && world->options.node_count > WORLD_SMALL) {
@@ -239,14 +239,17 @@ void world_start(struct world *world, uint32_t i)
     world->up_count += 1;
     world_note(world, "%s starts, life %u%s", node->name, node->generation,
                node->is_legacy ? ", as 0.4.0" : "");
-    struct gv_addr seeds[WORLD_SMALL];
+    struct gv_gossip_seed seeds[WORLD_SMALL];
     uint32_t count = world->options.node_count;
     uint32_t seed_count = count <= WORLD_SMALL ? count : SEEDS_OF_LARGE;
     seed_count = world->options.knows_few ? SEEDS_OF_FEW : seed_count;
     for (uint32_t j = 0; j < seed_count; j++) {
-        seeds[j] = world->nodes[(uint64_t)j * count / seed_count].addr;
+        seeds[j] =
+            (struct gv_gossip_seed){.addr = world->nodes[(uint64_t)j * count / seed_count].addr};
     }
-    gv_gossip_seeds(node->engine, seeds, seed_count, world_now(world, i));
+    if (!world->options.gets_no_seeds) {
+        gv_gossip_seeds(node->engine, seeds, seed_count, world_now(world, i));
+    }
     world_settle(world, i);
     gv_gossip_tick(node->engine, world_now(world, i));
     world_settle(world, i);
