@@ -5,58 +5,13 @@
  * Needs root and dnsmasq; skipped (exit code 77) without.
  */
 #define _GNU_SOURCE
+#include "support/dns.h"
 #include "support/harness.h"
 #include "support/hosts.h"
 
 #define NAME "mesh.mesh.internal"
 
-/* The DNS server; it reads the file of its records again at SIGHUP. */
-struct dns {
-    struct gv_process process;
-    char path[256];
-};
-
-static void start_dns(struct gv_hosts *hosts, struct dns *dns, const char *records,
-                      const char *const *flags)
-{
-    char addn[300];
-    const char *argv[24] = {"/usr/sbin/dnsmasq",
-                            "--keep-in-foreground",
-                            "--conf-file=/dev/null",
-                            "--no-hosts",
-                            "--no-resolv",
-                            "--user=root",
-                            "--pid-file=",
-                            "--listen-address=10.77.0.254",
-                            "--bind-interfaces",
-                            "--local-ttl=1",
-                            "--local=/cluster.internal/",
-                            "--log-facility=-",
-                            addn};
-    size_t count = 13;
-    if (access(argv[0], X_OK) != 0) {
-        printf("SKIPPED: %s (dnsmasq-base) is not installed\n", argv[0]);
-        exit(GV_SUITE_SKIPPED);
-    }
-    snprintf(dns->path, sizeof dns->path, "%s/records-%ld", gv_test_folder(), (long)getpid());
-    snprintf(addn, sizeof addn, "--addn-hosts=%s", dns->path);
-    gv_test_write(dns->path, records);
-    for (size_t i = 0; flags != NULL && flags[i] != NULL; i++) {
-        argv[count++] = flags[i];
-    }
-    gv_lan_enter(&hosts->lan, GV_LAN_SWITCH);
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&dns->process, "dnsmasq", argv));
-    CU_ASSERT_TRUE_FATAL(gv_process_await(&dns->process, "read ", NULL, 0));
-    gv_lan_leave(&hosts->lan);
-}
-
-static void change_records(struct dns *dns, const char *records)
-{
-    gv_test_write(dns->path, records);
-    gv_process_signal(&dns->process, SIGHUP);
-}
-
-static void end(struct gv_hosts *hosts, struct dns *dns)
+static void end(struct gv_hosts *hosts, struct gv_dns *dns)
 {
     CU_ASSERT_TRUE(gv_hosts_await_agreement(hosts));
     gv_process_kill(&dns->process);
@@ -84,9 +39,9 @@ static int ask_any(struct gv_hosts *hosts)
 static void nodes_follow_changing_dns_records(void)
 {
     struct gv_hosts hosts;
-    struct dns dns;
+    struct gv_dns dns;
     gv_hosts_open(&hosts, 3);
-    start_dns(&hosts, &dns, "", NULL);
+    gv_dns_start(&hosts.lan, &dns, "", NULL);
     /* Without a record each node is alone, and ready. */
     for (size_t i = 0; i < 2; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, NAME, NULL));
@@ -94,16 +49,16 @@ static void nodes_follow_changing_dns_records(void)
         CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, i, 1));
     }
     /* Only A is in the record. B resolves the name again and finds A; A skips its own address. */
-    change_records(&dns, "10.77.0.1 " NAME "\n");
+    gv_dns_change(&dns, "10.77.0.1 " NAME "\n");
     await_alive(&hosts, 0, 1, 2);
     /* All three are in the record before C runs: an address without a node does no harm. */
-    change_records(&dns, "10.77.0.1 " NAME "\n10.77.0.2 " NAME "\n10.77.0.3 " NAME "\n");
+    gv_dns_change(&dns, "10.77.0.1 " NAME "\n10.77.0.2 " NAME "\n10.77.0.3 " NAME "\n");
     CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, 2, NAME, NULL));
     await_alive(&hosts, 0, 2, 3);
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     /* A is removed from the record: members stay connected, and a new node joins through the
      * others. */
-    change_records(&dns, "10.77.0.2 " NAME "\n10.77.0.3 " NAME "\n");
+    gv_dns_change(&dns, "10.77.0.2 " NAME "\n10.77.0.3 " NAME "\n");
     gv_process_kill(&hosts.nodes[2].process);
     await_alive(&hosts, 0, 1, 2);
     for (int i = 0; i < 4; i++) {            /* each address comes first in turn; C does not run */
@@ -119,11 +74,11 @@ static void service_records_name_host_and_port(void)
 {
     static const char srv[] = "srv:_grapevine._tcp.mesh.internal";
     struct gv_hosts hosts;
-    struct dns dns;
+    struct gv_dns dns;
     gv_hosts_open(&hosts, 3);
-    start_dns(&hosts, &dns, "10.77.0.1 a.mesh.internal\n10.77.0.2 b.mesh.internal\n",
-              ARGS("--srv-host=_grapevine._tcp.mesh.internal,a.mesh.internal,39527",
-                   "--srv-host=_grapevine._tcp.mesh.internal,b.mesh.internal,39527"));
+    gv_dns_start(&hosts.lan, &dns, "10.77.0.1 a.mesh.internal\n10.77.0.2 b.mesh.internal\n",
+                 ARGS("--srv-host=_grapevine._tcp.mesh.internal,a.mesh.internal,39527",
+                      "--srv-host=_grapevine._tcp.mesh.internal,b.mesh.internal,39527"));
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, srv, NULL));
     }
@@ -134,9 +89,9 @@ static void service_records_name_host_and_port(void)
 static void a_cluster_survives_the_loss_of_its_dns_server(void)
 {
     struct gv_hosts hosts;
-    struct dns dns;
+    struct gv_dns dns;
     gv_hosts_open(&hosts, 3);
-    start_dns(&hosts, &dns, "10.77.0.1 " NAME "\n10.77.0.2 " NAME "\n", NULL);
+    gv_dns_start(&hosts.lan, &dns, "10.77.0.1 " NAME "\n10.77.0.2 " NAME "\n", NULL);
     for (size_t i = 0; i < 2; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, NAME, NULL));
     }
@@ -148,7 +103,7 @@ static void a_cluster_survives_the_loss_of_its_dns_server(void)
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(&hosts, 2));
     CU_ASSERT_EQUAL(gv_hosts_chat(&hosts, 2, 1), 200);
     CU_ASSERT_EQUAL(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "deaths"), 0);
-    start_dns(&hosts, &dns, "10.77.0.1 " NAME "\n10.77.0.2 " NAME "\n", NULL);
+    gv_dns_start(&hosts.lan, &dns, "10.77.0.1 " NAME "\n10.77.0.2 " NAME "\n", NULL);
     await_alive(&hosts, 0, 2, 3);
     end(&hosts, &dns);
 }

@@ -166,3 +166,8 @@ void gv_lan_deafen(const struct gv_lan *lan, size_t from, size_t to, bool is_dea
                          addresses[to])
                    : run(lan, from, "ip neigh del %s dev eth0", addresses[to]));
 }
+
+void gv_lan_run(const struct gv_lan *lan, size_t place, const char *command)
+{
+    demand(run(lan, place, "%s", command));
+}

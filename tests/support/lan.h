@@ -40,6 +40,9 @@ void gv_lan_cut(const struct gv_lan *lan, size_t host, bool is_cut);
 /** Drop all packets from `from` to `to` without an error for the sender, or stop dropping them. */
 void gv_lan_deafen(const struct gv_lan *lan, size_t from, size_t to, bool is_deaf);
 
+/** Run a shell command at a host or at the switch. Ends the program on failure. */
+void gv_lan_run(const struct gv_lan *lan, size_t place, const char *command);
+
 /** The address of a host, e.g. "10.77.0.1", or of GV_LAN_SWITCH. Static. */
 const char *gv_lan_address(size_t place);
 
