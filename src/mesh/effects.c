@@ -15,13 +15,12 @@
 static void report_conflict(struct gv_mesh *mesh, const struct gv_effect *effect)
 {
     char addr[GV_ADDR_TEXT_BYTES];
-    bool is_copy = strcmp(effect->reason, GV_CONFLICT_COPY) == 0;
     /* Event: Another node has this node's name, so this one ends. Give each its own --node-name. On
      * a cloned machine, also empty --state-dir. */
     gv_log(GV_LOG_ERROR, "mesh.conflict", GV_STR("name", mesh->node),
            GV_STR("other", gv_addr_format(&effect->addr, addr)),
            GV_STR("advice",
-                  is_copy
+                  effect->is_copy
                       ? "this node is a copy of one that is running, with its name and its state: "
                         "change the hostname or use --node-name, and empty --state-dir"
                       : "this name is another node's; use --node-name"));

@@ -172,14 +172,14 @@ static void hostile_packets_are_refused(void)
     world_free(world);
 }
 
-static void of_two_nodes_with_one_identity_the_older_process_stops(void)
+static void of_two_nodes_with_one_identity_the_newer_process_stops(void)
 {
     struct world *world = started((struct world_options){0});
     world_start_twin(world, 1);
     CU_ASSERT_EQUAL(world_holders(world, 1, NULL), 2);
     world_run(world, 2000);
     CU_ASSERT_EQUAL(world_holders(world, 1, NULL), 1);
-    CU_ASSERT_FALSE(world_is_up(world, 1));
+    CU_ASSERT_TRUE(world_is_up(world, 1));
     CU_ASSERT(all_checks_pass(world));
     world_free(world);
 }
@@ -333,5 +333,5 @@ GV_SUITE("sim/checkers", GV_CASE(logs_and_snapshots_deliver_every_operation),
          GV_CASE(a_refused_record_is_found), GV_CASE(a_malformed_datagram_is_found),
          GV_CASE(a_falling_incarnation_is_found), GV_CASE(a_false_death_is_found),
          GV_CASE(a_replayed_packet_that_is_accepted_is_found), GV_CASE(hostile_packets_are_refused),
-         GV_CASE(of_two_nodes_with_one_identity_the_older_process_stops),
+         GV_CASE(of_two_nodes_with_one_identity_the_newer_process_stops),
          GV_CASE(a_session_of_one_byte_per_second_does_not_delay_other_nodes))

@@ -153,10 +153,6 @@ enum gv_effect_kind {
     GV_EFFECT_LOG       /* reason (name of the event), node (whom it is about), level: log it */
 };
 
-/* The reasons of GV_EFFECT_CONFLICT. A copy also has the other node's key. */
-#define GV_CONFLICT_NAME "name"
-#define GV_CONFLICT_COPY "copy"
-
 struct gv_effect {
     enum gv_effect_kind kind;
     uint64_t session;
@@ -166,6 +162,7 @@ struct gv_effect {
     struct gv_slice bytes; /* owned by the engine until the next call into it */
     const char *reason;    /* static */
     uint8_t level;         /* enum gv_log_level */
+    bool is_copy;          /* of a conflict: the other node also has our key */
 };
 
 /* ---- the signer: signs for this node and verifies the signatures of others ----------------------

@@ -61,7 +61,8 @@ void gv_duplicates_meet(struct gv_gossip *gossip, const struct gv_gossip_hello *
     if (must_stop(gossip, hello, has_same_key)) {
         struct gv_effect effect = {.kind = GV_EFFECT_CONFLICT,
                                    .addr = hello->gossip_addr,
-                                   .reason = has_same_key ? GV_CONFLICT_COPY : GV_CONFLICT_NAME};
+                                   .reason = "node.conflict",
+                                   .is_copy = has_same_key};
         memcpy(effect.node, self->name, sizeof effect.node);
         gv_wire_effect(gossip, &effect);
         gossip->stopped = true;

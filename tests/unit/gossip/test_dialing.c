@@ -364,7 +364,9 @@ static bool stops_for(bool is_synced, struct gv_gossip_hello twin, int later_ms)
     twin.started_ms = twin.started_ms != 0 ? twin.incarnation : 0;
     accept_session(1, twin);
     CU_ASSERT_STRING_EQUAL(did("close"), "close here #1 two nodes of one name");
-    bool has_stopped = how_often(twin.identity[0] == OWN_KEY ? "copy here" : "name here") == 1;
+    bool has_stopped = how_often("node.conflict here") == 1;
+    CU_ASSERT_EQUAL(how_often("node.conflict here as a copy"),
+                    (has_stopped && twin.identity[0] == OWN_KEY));
     CU_ASSERT_EQUAL(here->stopped, has_stopped);
     if (!has_stopped && twin.identity[0] == OWN_KEY) {
         CU_ASSERT_EQUAL(how_often("mesh.copied"), 1);
@@ -374,16 +376,16 @@ static bool stops_for(bool is_synced, struct gv_gossip_hello twin, int later_ms)
     return has_stopped;
 }
 
-static struct gv_gossip_hello twin_with(uint8_t key, bool is_synced, uint64_t boot_id)
+static struct gv_gossip_hello twin_with(int key, bool is_synced, uint64_t boot_id)
 {
-    struct gv_gossip_hello twin = hello_of("here", key, boot_id);
+    struct gv_gossip_hello twin = hello_of("here", (uint8_t)key, boot_id);
     twin.synced = is_synced;
     return twin;
 }
 
 static void a_node_without_the_state_stops_for_one_with_it_whichever_is_older(void)
 {
-    for (uint8_t key = OWN_KEY; key <= OTHER_KEY; key++) {
+    for (int key = OWN_KEY; key <= OTHER_KEY; key++) {
         for (int later_ms = -1; later_ms <= 1; later_ms++) {
             CU_ASSERT_TRUE(stops_for(false, twin_with(key, true, 2), later_ms));
             CU_ASSERT_FALSE(stops_for(true, twin_with(key, false, 2), later_ms));

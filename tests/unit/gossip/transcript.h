@@ -183,7 +183,7 @@ static inline void note_effect(const struct gv_effect *effect)
     } else if (effect->kind == GV_EFFECT_CLOSE) {
         note("close %s #%" PRIu64 " %s", effect->node, effect->session, effect->reason);
     } else {
-        note("%s %s", effect->reason, effect->node);
+        note("%s %s%s", effect->reason, effect->node, effect->is_copy ? " as a copy" : "");
         lines[line_count - 1].number = effect->level;
     }
 }
