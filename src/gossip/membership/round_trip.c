@@ -38,9 +38,8 @@ void gv_round_trip_set_timeouts(const struct gv_gossip *gossip, struct gv_swim_p
     probe->fails_at_ms = probe->sent_at_ms + options->probe_interval_ms * factor + allowance_ms;
 }
 
-/* The round trip is a moving average of eight, which
- * begins anew when an ACK comes after the probe has failed, or far earlier than expected: the way
- * has changed. */
+/* The round trip is a moving average of eight. It begins anew when an ACK comes after its probe has
+ * failed, or far earlier than expected, since the network path has changed then. */
 static void note_rtt(const struct gv_gossip *gossip, const struct gv_swim_probe *probe,
                      const struct gv_peer_session *over, bool is_late)
 {

@@ -67,8 +67,7 @@ static void survey_member(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     struct gv_detours_peer *state = &peer->detours;
     bool is_unheard = !gv_neighbours_is_relaying(gossip) &&
-                      peer->member.status <= GV_MEMBER_SUSPECT && peer != gossip->self &&
-                      (peer->session == NULL || gv_sessions_is_silent(gossip, peer->session));
+                      peer->member.status <= GV_MEMBER_SUSPECT && !gv_sessions_hears(gossip, peer);
     /* A member that is new, or whose session has just ended, is connected in a moment. */
     bool is_missing = is_unheard && (state->was_unheard || peer->session != NULL);
     uint32_t hops = is_missing ? choose_detour(gossip, peer) : 0;

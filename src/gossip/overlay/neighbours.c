@@ -172,9 +172,7 @@ static void close_silent(struct gv_gossip *gossip)
 static void retry_gone(struct gv_gossip *gossip)
 {
     struct gv_member_counts counts = gv_members_counts(gossip);
-    uint64_t span_ms = gossip->options.reconnect_ms;
-    gossip->neighbours.retry_gone_at_ms =
-        gossip->now.now_ms + span_ms * 3 / 4 + gv_prng_below(&gossip->prng, span_ms / 2 + 1);
+    gossip->neighbours.retry_gone_at_ms = gv_sessions_next_attempt(gossip);
     if (counts.gone == 0 ||
         gv_prng_below(&gossip->prng, counts.active) >= (uint64_t)RETRIES_PER_GONE * counts.gone) {
         return;

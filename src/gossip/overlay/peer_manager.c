@@ -166,8 +166,7 @@ static bool is_needless(const struct gv_gossip *gossip, const struct gv_gossip_h
 {
     const struct gv_peer *peer = gv_members_find(gossip, hello->node);
     return peer != NULL && peer->member.boot_id == hello->boot_id &&
-           (peer == gossip->self ||
-            (peer->session != NULL && !gv_sessions_is_silent(gossip, peer->session)));
+           gv_sessions_hears(gossip, peer);
 }
 
 enum gv_screening gv_gossip_screen(struct gv_gossip *gossip, const struct gv_gossip_hello *hello,

@@ -44,9 +44,12 @@ bool gv_relay_may_be_active(const struct gv_gossip *gossip)
 bool gv_relay_accepts_batch(const struct gv_gossip *gossip, const struct gv_peer_session *session,
                             const Mesh__Batch *batch)
 {
+    if (gv_relay_may_be_active(gossip)) {
+        return true;
+    }
     const struct gv_origin *origin = gv_vector_find(&gossip->vector, batch->origin, batch->boot_id);
     const struct gv_peer *peer = gv_members_find(gossip, batch->origin);
-    return gv_relay_may_be_active(gossip) || gv_pull_has_requested_log(gossip, session, origin) ||
+    return gv_pull_has_requested_log(gossip, session, origin) ||
            (peer != NULL && peer->member.boot_id == batch->boot_id &&
             gv_detours_expects(gossip, peer));
 }

@@ -144,6 +144,12 @@ bool gv_sessions_is_silent(const struct gv_gossip *gossip, const struct gv_peer_
     return gossip->now.now_ms >= session->heard_at_ms + patience_ms;
 }
 
+bool gv_sessions_hears(const struct gv_gossip *gossip, const struct gv_peer *peer)
+{
+    return peer == gossip->self ||
+           (peer->session != NULL && !gv_sessions_is_silent(gossip, peer->session));
+}
+
 /* Between 3/4 and 5/4 of the interval, so that the nodes of a cluster do not dial in step. */
 uint64_t gv_sessions_next_attempt(struct gv_gossip *gossip)
 {

@@ -50,6 +50,9 @@ void gv_sessions_close_all_with(struct gv_gossip *gossip, struct gv_peer *peer, 
 /** Has no message come for longer than two digest intervals? */
 bool gv_sessions_is_silent(const struct gv_gossip *gossip, const struct gv_peer_session *session);
 
+/** Is `peer` this node, or does it have a session that is not silent? */
+bool gv_sessions_hears(const struct gv_gossip *gossip, const struct gv_peer *peer);
+
 /** When an attempt to connect that begins now is to be repeated. */
 uint64_t gv_sessions_next_attempt(struct gv_gossip *gossip);
 

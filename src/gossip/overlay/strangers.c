@@ -7,24 +7,29 @@
  *     a member has or had it         that member after a restart, see is_expected()
  */
 #include "gossip/gossip_internal.h"
+#include "grapevine/base/array.h"
 #include "grapevine/base/map.h"
 
 #define IS_NAME UINT64_C(1) /* the bit of a seed's id that tells a name from an address */
+
+static int compare_ids(const void *item, const void *key)
+{
+    uint64_t one = *(const uint64_t *)item;
+    uint64_t other = *(const uint64_t *)key;
+    return (one > other) - (one < other);
+}
 
 void gv_seed_ids_add(struct gv_seed_ids *ids, struct gv_slice text, bool is_name)
 {
     static const uint64_t secret[2] = {0x73656564, 0x73};
     uint64_t id = (gv_siphash(secret, text) & ~IS_NAME) | (is_name ? IS_NAME : 0);
-    uint32_t at = 0;
-    while (at < ids->count && ids->ids[at] < id) {
-        at += 1;
-    }
-    if (at == GV_SEED_IDS_MAX || (at < ids->count && ids->ids[at] == id)) {
+    bool found;
+    uint32_t at = gv_array_search(ids->ids, ids->count, sizeof id, compare_ids, &id, &found);
+    if (found || at == GV_SEED_IDS_MAX) {
         return;
     }
-    ids->count += ids->count < GV_SEED_IDS_MAX;
-    memmove(&ids->ids[at + 1], &ids->ids[at], (ids->count - 1 - at) * sizeof id);
-    ids->ids[at] = id;
+    ids->count -= ids->count == GV_SEED_IDS_MAX; /* the highest one makes room */
+    gv_array_insert(ids->ids, &ids->count, sizeof id, at, &id);
 }
 
 /* Does the other node have seeds with all bits of `mask`, and no seed in common with this one? */

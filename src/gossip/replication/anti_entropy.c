@@ -76,11 +76,7 @@ bool gv_anti_entropy_hears_origin(const struct gv_gossip *gossip, const char *na
                                   uint64_t boot_id)
 {
     const struct gv_peer *peer = gv_members_find(gossip, name);
-    if (peer == NULL || peer->member.boot_id != boot_id) {
-        return false;
-    }
-    return peer == gossip->self ||
-           (peer->session != NULL && !gv_sessions_is_silent(gossip, peer->session));
+    return peer != NULL && peer->member.boot_id == boot_id && gv_sessions_hears(gossip, peer);
 }
 
 /*
