@@ -173,6 +173,20 @@ export const causeWaste = async (node) => {
   });
 };
 
+// A request that has no response until it is destroyed, so that the reports count one that waits. Otherwise they do only
+// by chance, when the node has sampled its requests while one was open. The first releases have no such report.
+export const causeWait = async (node) => {
+  const body = { model: 'mock-model', prompt: 'a', max_tokens: 100000, ignore_eos: true };
+  const waiting = request(`${node.url}/v1/completions`, { method: 'POST', headers: { authorization: `Bearer ${KEY}` } });
+  waiting.on('error', () => {}).end(JSON.stringify(body));
+  await until('the report counts a request that waits', async () => {
+    const answer = await ask(node.metrics, 'GET', '/grapevine/v1/report');
+    const waits = answer.status === 404 ? undefined : JSON.parse(answer.text).waits;
+    return waits === undefined || waits['mock-model']?.whole?.longest_ms > 0;
+  });
+  return waiting;
+};
+
 // A worker fails and is removed, so that the overview has an event. Otherwise it has one only by chance, when the
 // node has looked at a worker just as it drained. The first releases have no list of events.
 export const causeEvent = async (t, node) => {

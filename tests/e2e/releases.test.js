@@ -67,10 +67,11 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     await assertKept(oldAdmission, 2, () => admission);
   });
 
-  await t.test(`the JSON fields of ${version} are kept`, async () => {
+  await t.test(`the JSON fields of ${version} are kept`, async (fields) => {
     await Promise.all([old, node].map((one) => offered.causeEvent(t, one)));
     await assertKept(await offered.changeFields(old, spare), 20, () => offered.changeFields(node, spare));
     await Promise.all([old, node].map(offered.causeWaste));
+    for (const waiting of await Promise.all([old, node].map(offered.causeWait))) fields.after(() => waiting.destroy());
     await assertKept(await offered.readFields(old, routes), 400, async () => {
       // A report omits figures that are zero lately, and the test of another release may have flushed the engine's cache.
       await offered.awaitAnswer(node);
