@@ -30,6 +30,7 @@ static void on_alive(struct gv_gossip *gossip, struct gv_peer *peer)
 
 static void on_gone(struct gv_gossip *gossip, struct gv_peer *peer)
 {
+    gv_link_checks_forget(peer);
     gv_node_store_withdraw(gossip, peer);
     gv_reconciler_wake(gossip);
     gv_pull_has_node_state(peer);
@@ -60,6 +61,7 @@ static void on_session_opened(struct gv_gossip *gossip, struct gv_peer_session *
     gv_spanning_tree_invalidate(gossip);
     gv_replication_wake(gossip);
     gv_anti_entropy_send_state(gossip, session);
+    gv_link_checks_on_session(gossip, session);
 }
 
 static void on_session_closed(struct gv_gossip *gossip, struct gv_peer_session *session)
@@ -295,6 +297,7 @@ void gv_gossip_tick(struct gv_gossip *gossip, struct gv_now now)
     begin(gossip, now);
     gv_members_redate_self(gossip);
     gv_detector_tick(gossip);
+    gv_link_checks_tick(gossip);
     gv_snapshot_tick(gossip);
     gv_anti_entropy_tick(gossip);
     gv_log_gc_tick(gossip);
@@ -395,6 +398,7 @@ static enum gv_err dispatch(struct gv_gossip *gossip, struct gv_peer_session *se
         gv_anti_entropy_on_vector(gossip, session, message->vector);
         break;
     case MESH__MESSAGE__BODY_PACKET:
+        gv_link_checks_on_packet(gossip, session->peer, session, message->packet);
         gv_detector_on_packet(gossip, session->peer, session, message->packet);
         break;
     case MESH__MESSAGE__BODY_SUMS:
@@ -482,6 +486,7 @@ void gv_gossip_packet(struct gv_gossip *gossip, const struct gv_addr *from, cons
     }
     gossip->counters.packets_unknown += peer == NULL;
     if (peer != NULL && !gossip->stopped) {
+        gv_link_checks_on_packet(gossip, peer, NULL, packet);
         gv_detector_on_packet(gossip, peer, NULL, packet);
         end(gossip);
     }

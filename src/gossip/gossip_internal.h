@@ -9,6 +9,7 @@
  *     membership/member_auth.h      signatures of member records
  *     membership/detector.h         failure detector: SWIM with Lifeguard
  *     membership/round_trip.h       timeouts that follow the measured round trip
+ *     membership/link_checks.h      what passes on each link: TCP, UDP, large messages
  *     membership/suspicion.h        from an unanswered probe to a death
  *     membership/dissemination.h    how changed member records spread
  *     membership/clock_check.h      whose clock is wrong, and what was refused because of it
@@ -56,6 +57,7 @@
 #include "gossip/membership/clock_vote.h"
 #include "gossip/membership/detector.h"
 #include "gossip/membership/dissemination.h"
+#include "gossip/membership/link_checks.h"
 #include "gossip/membership/member_auth.h"
 #include "gossip/membership/members.h"
 #include "gossip/membership/round_trip.h"
@@ -98,6 +100,7 @@ struct gv_peer {
     struct gv_suspicion_peer suspicion;
     struct gv_detector_peer detector;
     struct gv_round_trip_peer round_trip;
+    struct gv_link_checks_peer link_checks;
     struct gv_dissemination_peer dissemination;
     struct gv_member_auth_peer member_auth;
     struct gv_clock_check_peer clock_check;
@@ -122,6 +125,7 @@ struct gv_peer_session {
     bool peer_synced;  /* the peer has the state of the cluster, and can be a donor */
 
     struct gv_wire_session wire;
+    struct gv_link_checks_session link_checks;
     struct gv_dissemination_session dissemination;
     struct gv_neighbours_session neighbours;
     struct gv_spanning_tree_session tree;
@@ -161,6 +165,7 @@ struct gv_gossip {
     struct gv_wire wire;
     struct gv_members members;
     struct gv_detector detector;
+    struct gv_link_checks link_checks;
     struct gv_suspicion suspicion;
     struct gv_dissemination dissemination;
     struct gv_clock_check clock_check;

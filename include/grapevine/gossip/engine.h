@@ -78,6 +78,31 @@ enum gv_member_status {
 /** "alive", "suspect", "dead", "left". */
 const char *gv_member_status_name(enum gv_member_status status);
 
+enum gv_link_check {
+    GV_LINK_TCP = 0,
+    GV_LINK_UDP,
+    GV_LINK_LARGE, /* messages over TCP that fill a packet */
+    GV_LINK_CHECK_COUNT
+};
+
+enum gv_link_result {
+    GV_LINK_UNKNOWN = 0, /* not found out yet, or the topology has no such link */
+    GV_LINK_OK,
+    GV_LINK_FAILING
+};
+
+/* What passes between this node and a member, in both directions. */
+struct gv_link_health {
+    enum gv_link_result results[GV_LINK_CHECK_COUNT];
+};
+
+static inline bool gv_link_is_failing(const struct gv_link_health *health)
+{
+    return health->results[GV_LINK_TCP] == GV_LINK_FAILING ||
+           health->results[GV_LINK_UDP] == GV_LINK_FAILING ||
+           health->results[GV_LINK_LARGE] == GV_LINK_FAILING;
+}
+
 struct gv_member {
     char name[GV_NODE_NAME_MAX];
     uint64_t boot_id; /* random for each start */
@@ -99,6 +124,7 @@ struct gv_member {
     uint64_t refused;         /* of these, refused for their stamp and not repaired yet */
     int64_t clock_offset_ms;  /* its system clock minus ours, when knows_clock */
     bool knows_clock;
+    struct gv_link_health link;
 };
 
 /* ---- the store: handed down at the start, called back by the engine ----------------------------

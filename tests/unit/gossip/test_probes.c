@@ -64,7 +64,7 @@ static void the_successor_is_probed_in_every_round_and_one_more_in_every_sixth(v
     CU_ASSERT_EQUAL(how_often("ping v"), 18);
     CU_ASSERT_EQUAL(how_often("ping w"), 1);
     CU_ASSERT_EQUAL(COUNTED(probes_sent), 20);
-    CU_ASSERT_EQUAL(COUNTED(packets_sent), 20);
+    CU_ASSERT_EQUAL(COUNTED(packets_sent), 20 + how_often("check"));
     CU_ASSERT_EQUAL(COUNTED(packets_received), 20);
     CU_ASSERT_EQUAL(COUNTED(probes_failed), 0);
     end();

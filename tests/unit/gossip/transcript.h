@@ -76,7 +76,8 @@ static inline void note_buckets(const uint64_t *buckets, size_t words)
 static inline void note_packet(const char *to, const Mesh__Packet *packet)
 {
     static const char *const kinds[] = {"ping", "ack", "ask", "nack"};
-    note("%s %s", kinds[packet->kind], to);
+    bool is_check = packet->kind == MESH__PACKET_KIND__PING && packet->number == 0;
+    note("%s %s", is_check ? "check" : kinds[packet->kind], to);
     if (packet->kind != MESH__PACKET_KIND__PING) {
         note(" about %s", packet->target);
     }
