@@ -85,6 +85,7 @@ static const struct entry flags[] = {
     {FLAGS, NULL, "--all-nodes",
      "explain: on all nodes, side by side, the default; config, reload: on all nodes"},
     {FLAGS, NULL, "--one-node", "explain: only on the queried node"},
+    {FLAGS, NULL, "--gone", "nodes forget: all nodes that are dead or have left"},
     {FLAGS, NULL, "--deep", "diff: also compare the prefix trees"},
     {FLAGS, NULL, "--for STATE",
      "wait: 'converged': the nodes that are alive hold the same state; 'ready': no node is dead or "

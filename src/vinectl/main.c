@@ -302,6 +302,8 @@ static bool take_switch(const char *arg, struct context *context)
 {
     if (strcmp(arg, "--deep") == 0) {
         context->deep = true;
+    } else if (strcmp(arg, "--gone") == 0) {
+        context->gone = true;
     } else if (strcmp(arg, "--one-node") == 0) {
         context->one_node = true;
     } else if (strcmp(arg, "--all-nodes") == 0) {

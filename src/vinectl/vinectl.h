@@ -46,6 +46,7 @@ struct context {
     bool force;              /* --force of models */
     const char *after;       /* --after of models fallback; NULL: none */
     bool no_wait;            /* --no-wait of workers */
+    bool gone;               /* --gone of nodes forget */
     bool all_nodes;          /* --all-nodes of reload and config */
     bool one_node;           /* --one-node of explain: only the endpoint's node */
     bool headers;            /* tables begin with the names of their columns */

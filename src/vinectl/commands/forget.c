@@ -1,5 +1,5 @@
 /*
- * forget.c - vinectl nodes forget NAME: takes a node that is gone for good off the lists of all.
+ * forget.c - vinectl nodes forget: takes nodes that are gone for good off the lists of all.
  *
  * The mesh spreads that by itself. Every node is asked all the same, so that the command can say
  * where it holds.
@@ -12,7 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PAUSE_MS 50
+#define PAUSE_MS    50
+#define NAMES_SHOWN 5
 
 static const struct question list_nodes = {.path = "/grapevine/v1/nodes"};
 
@@ -22,19 +23,30 @@ static const char *status_in(const struct answer *answer, const char *name)
     return text_of(answer_member(answer, name), "status");
 }
 
-/* false: a message was printed. A node that is only cut off from the others lists itself as alive.
- */
-static bool may_forget(const struct answers *answers, const char *name)
+/* A node that sees `name` running, or NULL. One that is only cut off lists itself as alive. */
+static const struct answer *find_witness(const struct answers *answers, const char *name)
 {
-    bool is_listed = false;
     for (size_t i = 0; i < answers->count; i++) {
         const char *status = status_in(&answers->items[i], name);
         if (strcmp(status, "alive") == 0 || strcmp(status, "suspect") == 0) {
-            print_error("cannot forget %s: it is %s, says %s; stop it, or wait until it is dead",
-                        name, status, answers->items[i].node);
-            return false;
+            return &answers->items[i];
         }
-        is_listed = is_listed || status[0] != '\0';
+    }
+    return NULL;
+}
+
+/* false: a message was printed. */
+static bool may_forget(const struct answers *answers, const char *name)
+{
+    const struct answer *witness = find_witness(answers, name);
+    if (witness != NULL) {
+        print_error("cannot forget %s: it is %s, says %s; stop it, or wait until it is dead", name,
+                    status_in(witness, name), witness->node);
+        return false;
+    }
+    bool is_listed = false;
+    for (size_t i = 0; i < answers->count; i++) {
+        is_listed = is_listed || status_in(&answers->items[i], name)[0] != '\0';
     }
     if (!is_listed) {
         print_error("cannot forget %.100s: none of the %zu nodes that responded lists it; see "
@@ -44,12 +56,15 @@ static bool may_forget(const struct answers *answers, const char *name)
     return is_listed;
 }
 
-/* The node that is to be forgotten is not one that the command has failed to reach. */
-static void leave_out(struct answers *answers, const char *name)
+/* Nodes that are to be forgotten are not ones that the command has failed to reach. Nor are others
+ * that are dead, since they learn it from the mesh if they come back. */
+static void leave_out(struct answers *answers, const json_t *names)
 {
     for (size_t i = 0; i < answers->count; i++) {
-        if (strcmp(answers->items[i].node, name) == 0) {
-            snprintf(answers->items[i].status, sizeof answers->items[i].status, "left");
+        struct answer *answer = &answers->items[i];
+        if (json_object_get(names, answer->node) != NULL ||
+            (answer->json == NULL && member_has_status(answer, "dead"))) {
+            snprintf(answer->status, sizeof answer->status, "left");
         }
     }
 }
@@ -79,16 +94,27 @@ static void ask_to_forget(const struct context *context, struct answers *answers
     }
 }
 
-/* The number of nodes that still list `name` when the time is over. */
+static bool lists_any(const struct answer *answer, const json_t *names)
+{
+    const json_t *members = json_object_get(answer->json, "nodes");
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        if (json_object_get(names, text_of(json_array_get(members, i), "name")) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The number of nodes that still list one of `names` when the time is over. */
 static size_t await_forgotten(const struct context *context, struct answers *answers,
-                              const char *name)
+                              const json_t *names)
 {
     uint64_t until_ms = gv_clock_us() / 1000 + context->timeout_ms;
     for (;;) {
         size_t listing = 0;
         ask_each(context, list_nodes, answers);
         for (size_t i = 0; i < answers->count; i++) {
-            listing += status_in(&answers->items[i], name)[0] != '\0';
+            listing += lists_any(&answers->items[i], names);
         }
         if (listing == 0 || gv_clock_us() / 1000 >= until_ms) {
             return listing;
@@ -97,25 +123,59 @@ static size_t await_forgotten(const struct context *context, struct answers *ans
     }
 }
 
-static enum outcome forget(const struct context *context, struct answers *answers, const char *name)
+/* `names` is an object with a member for each node that is to be forgotten. */
+static enum outcome forget(const struct context *context, struct answers *answers, json_t *names)
 {
-    leave_out(answers, name);
-    ask_to_forget(context, answers, name);
-    size_t listing = await_forgotten(context, answers, name);
+    json_t *list = json_array();
+    const char *name;
+    json_t *unused;
+    leave_out(answers, names);
+    json_object_foreach(names, name, unused)
+    {
+        ask_to_forget(context, answers, name);
+        json_array_append_new(list, json_string(name));
+    }
+    size_t listing = await_forgotten(context, answers, names);
     ask_complain_of_all(answers);
     size_t done = answers->answered - listing;
+    struct gv_json_list shown = gv_json_join(list, NAMES_SHOWN);
     if (context->json) {
-        print_verdict_json(answers, json_pack("{s:s, s:I, s:I}", "name", name, "forgotten_by",
-                                              (json_int_t)done, "listed_by", (json_int_t)listing));
+        print_verdict_json(answers,
+                           json_pack("{s:O*, s:O, s:I, s:I}", "name", json_array_get(list, 0),
+                                     "names", list, "forgotten_by", (json_int_t)done, "listed_by",
+                                     (json_int_t)listing));
+    } else if (json_array_size(list) == 0) {
+        print_verdict_line(answers, "%s: no node is gone",
+                           answers->silent > 0 ? "PARTIAL" : "done");
     } else if (listing > 0) {
         print_verdict_line(answers, "DEGRADED: %zu nodes still list %s; has it come back?", listing,
-                           name);
+                           shown.text);
     } else {
         print_verdict_line(answers, "%s: %zu of %zu nodes have forgotten %s",
                            answers->silent > 0 ? "PARTIAL" : "done", done, done + answers->silent,
-                           name);
+                           shown.text);
     }
+    json_decref(list);
     return answers_outcome(answers, listing == 0);
+}
+
+/* false: a message was printed, and none is to be forgotten. */
+static bool choose(const struct context *context, const struct answers *answers, json_t *names)
+{
+    for (int i = 1; i < context->arg_count; i++) {
+        if (!may_forget(answers, context->args[i])) {
+            return false;
+        }
+        json_object_set_new(names, context->args[i], json_true());
+    }
+    for (size_t i = 0; context->gone && i < answers->count; i++) {
+        const struct answer *member = &answers->items[i];
+        bool is_gone = member_has_status(member, "dead") || member_has_status(member, "left");
+        if (is_gone && find_witness(answers, member->node) == NULL) {
+            json_object_set_new(names, member->node, json_true());
+        }
+    }
+    return true;
 }
 
 enum outcome forget_command(const struct context *context)
@@ -124,20 +184,22 @@ enum outcome forget_command(const struct context *context)
     struct context quiet = *context; /* that the node to be forgotten does not answer is no news */
     enum outcome outcome = OUTCOME_USAGE;
     quiet.quiet = true;
-    if (context->arg_count != 2 || strcmp(context->args[0], "forget") != 0) {
-        print_error("usage: nodes [-o wide] | nodes forget NAME");
+    if (strcmp(context->args[0], "forget") != 0 || (context->arg_count == 1 && !context->gone)) {
+        print_error("usage: nodes [-o wide] | nodes forget NAME... | nodes forget --gone");
         return OUTCOME_USAGE;
     }
     if (!ask_all(&quiet, list_nodes.path, list_nodes.body, &answers, &outcome)) {
         print_error("%s", answers.error);
         return outcome;
     }
+    json_t *names = json_object();
     if (answers.answered == 0) {
         print_verdict_line(&answers, "PARTIAL: no node responded at its own URL");
         outcome = OUTCOME_PARTIAL;
-    } else if (may_forget(&answers, context->args[1])) {
-        outcome = forget(&quiet, &answers, context->args[1]);
+    } else if (choose(context, &answers, names)) {
+        outcome = forget(&quiet, &answers, names);
     }
+    json_decref(names);
     answers_deinit(&answers);
     return outcome;
 }

@@ -240,7 +240,7 @@ static void a_usage_error_is_named_and_exits_with_2(void)
     CU_ASSERT_EQUAL(run(1, ARGS("--nodes", "2049", "wait", "--for", "ready")), 2);
     CU_ASSERT_EQUAL(run(1, ARGS("-o", "xml", "nodes")), 2);
     CU_ASSERT_EQUAL(run(1, ARGS("nodes", "wide")), 2);
-    CU_ASSERT_TRUE(said("usage: nodes [-o wide] | nodes forget NAME"));
+    CU_ASSERT_TRUE(said("usage: nodes [-o wide] | nodes forget NAME..."));
     CU_ASSERT_EQUAL(run(1, ARGS("tree", "wide")), 2);
     CU_ASSERT_TRUE(said("tree takes no argument: 'wide'"));
     CU_ASSERT_EQUAL(run(1, ARGS("--endpoint", "ftp://127.0.0.1:1", "nodes")), 2);
