@@ -76,6 +76,7 @@ nav:
   - Monitor:
       - Metrics, logs and alerts: monitor/monitoring.md
       - Troubleshooting: monitor/troubleshooting.md
+      - Links between nodes: monitor/mesh-links.md
       - Health summary: monitor/health-summary.md
       - Configuration check (doctor): monitor/doctor.md
       - Cache misses: monitor/cache-misses.md

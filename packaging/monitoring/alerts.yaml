@@ -218,8 +218,16 @@ groups:
           summary: "A node sees only {{ $value }} of the nodes that run."
           description: "The cache hit rate suffers. Check --seeds, the key ring and `vinectl reachability`."
 
+      - alert: GrapevineMeshLinkFailing
+        expr: gv_mesh_alarm{alarm="link_failing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} has a failing link to another node."
+          description: "`vinectl reachability` names the link, the transport and the fix."
+
       - alert: GrapevineMeshAlarm
-        expr: gv_mesh_alarm{alarm!="alone"} > 0
+        expr: gv_mesh_alarm{alarm!~"alone|link_failing"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

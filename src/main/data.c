@@ -169,7 +169,11 @@ void gv_node_find_url(struct gv_node *node)
     uint16_t port = addr.port;
     bool known = !gv_addr_is_unspecified(&addr);
     if (gv_node_is_given(config->mesh_advertise_host)) {
-        known = gv_source_read(config->mesh_advertise_host, port, &addr) == GV_OK || known;
+        bool is_read = gv_source_read(config->mesh_advertise_host, port, &addr) == GV_OK;
+        if (is_read && !known) {
+            (void)gv_mesh_replace_own_name(config, &addr);
+        }
+        known = known || is_read;
     } else if (!known) {
         known = gv_source_find(NULL, &addr) == GV_OK || find_mesh_host(config, &addr);
     }

@@ -2,8 +2,8 @@
  * alarm.c - turns every drop, refusal and failure of the mesh into a state that is on or off.
  *
  * Most alarms watch counters: such an alarm is on for a minute after one of its counters has grown.
- * The alarms about clocks watch the members. An alarm is logged when it goes on and when it goes
- * off; the metric gv_mesh_alarm and the status of the node show its present state.
+ * Those about clocks and links watch the members. An alarm is logged when it goes on and when it
+ * goes off; the metric gv_mesh_alarm and the status of the node show its present state.
  */
 #include "grapevine/base/metric.h"
 #include "mesh/mesh_internal.h"
@@ -38,7 +38,7 @@ const char *gv_alarm_text(enum gv_alarm alarm)
     return meanings[alarm];
 }
 
-/* The sum of the counters that an alarm watches; 0 for alarms about clocks. */
+/* The sum of the counters that an alarm watches; 0 for alarms about members. */
 static uint64_t sum_watched(const struct gv_mesh *mesh, enum gv_alarm alarm)
 {
     const struct gv_gossip_counters *gossip = gv_gossip_counters(mesh->gossip);
@@ -47,6 +47,7 @@ static uint64_t sum_watched(const struct gv_mesh *mesh, enum gv_alarm alarm)
     case GV_ALARM_CLOCKS_DIFFER:
     case GV_ALARM_OPERATIONS_MISSING:
     case GV_ALARM_ALONE:
+    case GV_ALARM_LINK_FAILING:
     case GV_ALARM_COUNT:
         return 0;
     case GV_ALARM_QUEUE_OVERFLOWED:
@@ -69,13 +70,14 @@ static uint64_t sum_watched(const struct gv_mesh *mesh, enum gv_alarm alarm)
     return 0;
 }
 
-static void check_clocks(const struct gv_mesh *mesh, bool on[GV_ALARM_COUNT])
+static void check_members(const struct gv_mesh *mesh, bool on[GV_ALARM_COUNT])
 {
     const struct gv_mesh_view *now = gv_view_last(mesh);
     for (uint32_t i = 0; i < now->member_count; i++) {
         const struct gv_member *member = &now->members[i];
         on[GV_ALARM_CLOCKS_DIFFER] = on[GV_ALARM_CLOCKS_DIFFER] || gv_member_clock_is_off(member);
         on[GV_ALARM_OPERATIONS_MISSING] = on[GV_ALARM_OPERATIONS_MISSING] || member->refused > 0;
+        on[GV_ALARM_LINK_FAILING] = on[GV_ALARM_LINK_FAILING] || gv_link_is_failing(&member->link);
     }
 }
 
@@ -105,7 +107,7 @@ void gv_alarms_refresh(struct gv_mesh *mesh)
     struct gv_alarms *alarms = &mesh->alarms;
     uint64_t now_ms = gv_mesh_now().now_ms;
     bool on[GV_ALARM_COUNT] = {false};
-    check_clocks(mesh, on);
+    check_members(mesh, on);
     on[GV_ALARM_ALONE] = mesh->synced && gv_config_has_seeds(mesh->options.config) &&
                          gv_gossip_is_alone(mesh->gossip);
     for (unsigned i = 0; i < GV_ALARM_COUNT; i++) {

@@ -44,11 +44,14 @@ static void become_synced(struct gv_mesh *mesh)
          * trying. */
         gv_log(
             GV_LOG_WARN, "mesh.alone", GV_UINT("seeds", mesh->options.config->seeds.count),
-            GV_STR("advice",
-                   mesh->counters.refused_clock > 0
-                       ? "this clock and that of a peer differ by more than a day; see mesh.refused"
-                       : "no other node took us in; is the mesh port open, TCP and UDP? We go "
-                         "on alone and keep trying"));
+            GV_STR(
+                "advice",
+                mesh->counters.refused_clock > 0
+                    ? "this clock and that of a peer differ by more than a day; see mesh.refused"
+                : mesh->bound.family == 4 && mesh->advertised.family == 6
+                    ? "the seeds are IPv6, but this node listens on IPv4; see address.other_family"
+                    : "no other node took us in; is the mesh port open, TCP and UDP? We go "
+                      "on alone and keep trying"));
     }
     if (mesh->options.events.on_synced != NULL) {
         mesh->options.events.on_synced(mesh->options.owner);

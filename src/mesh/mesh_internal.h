@@ -503,6 +503,9 @@ size_t gv_links_queued(const struct gv_links *links);
 /** Describe up to `room` sessions; returns how many there are. */
 uint32_t gv_links_describe(const struct gv_links *links, struct gv_mesh_session *sessions,
                            uint32_t room);
+/** The same for the recent failures of connections. */
+uint32_t gv_links_failures(const struct gv_links *links, struct gv_link_failure *failures,
+                           uint32_t room);
 
 /* ---- transport/datagrams.c ---------------------------------------------------------------------
  */

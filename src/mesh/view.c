@@ -10,6 +10,7 @@
  *                                        \---------> freed     by its last reader
  */
 #include "grapevine/mesh/view.h"
+#include "mesh/member_urls.h"
 #include "mesh/mesh_internal.h"
 
 #include <stdlib.h>
@@ -17,9 +18,10 @@
 
 struct gv_view_picture {
     uint32_t references;      /* guarded by the lock; the view itself has one on `current` */
-    struct gv_mesh_view view; /* members and sessions owned */
+    struct gv_mesh_view view; /* its arrays are owned */
     uint32_t member_room;
     uint32_t session_room;
+    uint32_t failure_room;
     struct gv_mesh_setting settings[GV_SETTINGS_MAX];
     uint32_t setting_count;
 };
@@ -80,6 +82,8 @@ static void fill_members(const struct gv_mesh *mesh, struct gv_view_picture *pic
             view->incarnation = member->incarnation;
         }
     }
+    gv_member_urls_separate(mesh->options.config, mesh->http_url, &mesh->advertised, view->members,
+                            view->member_count);
 }
 
 static int compare_peers(const void *a, const void *b)
@@ -125,6 +129,18 @@ static void fill_sessions(const struct gv_mesh *mesh, struct gv_view_picture *pi
     }
 }
 
+static void fill_failures(const struct gv_mesh *mesh, struct gv_view_picture *picture)
+{
+    struct gv_mesh_view *view = &picture->view;
+    if (mesh->links == NULL) {
+        return;
+    }
+    view->failures = grow(view->failures, &picture->failure_room,
+                          gv_links_failures(mesh->links, NULL, 0), sizeof view->failures[0]);
+    uint32_t count = gv_links_failures(mesh->links, view->failures, picture->failure_room);
+    view->failure_count = count < picture->failure_room ? count : picture->failure_room;
+}
+
 /* What is constant from the start on. */
 static void fill_identity(const struct gv_mesh *mesh, struct gv_mesh_view *view)
 {
@@ -142,6 +158,7 @@ static void fill(const struct gv_mesh *mesh, struct gv_view_picture *picture)
     fill_identity(mesh, view);
     fill_members(mesh, picture);
     fill_sessions(mesh, picture);
+    fill_failures(mesh, picture);
     fill_settings(mesh, picture);
     gv_gossip_digest(mesh->gossip, view->digest);
     view->gossip = *gv_gossip_counters(mesh->gossip);
@@ -271,16 +288,22 @@ enum gv_err gv_mesh_view_get(struct gv_mesh *mesh, struct gv_mesh_view *view)
     const struct gv_mesh_view *from = &picture->view;
     void *members = NULL;
     void *sessions = NULL;
+    void *failures = NULL;
     enum gv_err err =
         copy_array(&members, from->members, from->member_count, sizeof from->members[0]);
     if (err == GV_OK) {
         err = copy_array(&sessions, from->sessions, from->session_count, sizeof from->sessions[0]);
     }
     if (err == GV_OK) {
+        err = copy_array(&failures, from->failures, from->failure_count, sizeof from->failures[0]);
+    }
+    if (err == GV_OK) {
         *view = *from;
         view->members = members;
         view->sessions = sessions;
+        view->failures = failures;
     } else {
+        gv_mem_free(GV_MEM_GENERAL, sessions);
         gv_mem_free(GV_MEM_GENERAL, members);
     }
     release(&mesh->view, picture);
@@ -291,10 +314,13 @@ void gv_mesh_view_deinit(struct gv_mesh_view *view)
 {
     gv_mem_free(GV_MEM_GENERAL, view->members);
     gv_mem_free(GV_MEM_GENERAL, view->sessions);
+    gv_mem_free(GV_MEM_GENERAL, view->failures);
     view->members = NULL;
     view->sessions = NULL;
+    view->failures = NULL;
     view->member_count = 0;
     view->session_count = 0;
+    view->failure_count = 0;
 }
 
 bool gv_mesh_is_synced(struct gv_mesh *mesh)

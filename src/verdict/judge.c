@@ -1,6 +1,8 @@
 /* judge.c - see judge.h. */
 #include "grapevine/verdict/judge.h"
 
+#include "grapevine/verdict/links.h"
+
 #define SHOWN_MAX 5 /* nodes or values in one observation */
 
 /* Nodes raise this alarm about each other, so it names the nodes whose clocks are right. */
@@ -180,6 +182,7 @@ static void compare_nodes(struct gv_judge *judge, const json_t *nodes)
 static void compare_options(struct gv_judge *judge, const json_t *nodes)
 {
     json_t *seen = json_array();
+    json_t *rings = json_array();
     json_t *gaps = json_array();
     size_t at;
     json_t *item;
@@ -187,12 +190,15 @@ static void compare_options(struct gv_judge *judge, const json_t *nodes)
     json_array_foreach(judge->differences.list, at, item)
     {
         const json_t *groups = json_object_get(item, "groups");
+        bool is_ring = gv_json_is(item, "name", "mesh-keyring") && gv_json_is(item, "kind", "keys");
         for (size_t i = 0; !gv_json_is(item, "kind", "workers") && i < json_array_size(groups);
              i++) {
             const json_t *values = json_object_get(json_array_get(groups, i), "values");
             const json_t *names = json_object_get(json_array_get(groups, i), "nodes");
             struct gv_json_list shown = gv_json_join(values, SHOWN_MAX);
-            observe(seen, GV_FINDING_OTHER_OPTIONS, gv_json_text(item, "name"),
+            observe(is_ring ? rings : seen,
+                    is_ring ? GV_FINDING_OTHER_KEY_RING : GV_FINDING_OTHER_OPTIONS,
+                    gv_json_text(item, "name"),
                     json_sprintf("%s on %s", shown.text[0] != '\0' ? shown.text : "not that",
                                  gv_json_join(names, SHOWN_MAX).text));
         }
@@ -210,6 +216,7 @@ static void compare_options(struct gv_judge *judge, const json_t *nodes)
         }
     }
     add_seen(judge, GV_FINDING_OTHER_OPTIONS, "Option", seen);
+    add_seen(judge, GV_FINDING_OTHER_KEY_RING, "Option", rings);
     add_seen(judge, GV_FINDING_NOT_COMPARED, "Gap", gaps);
 }
 
@@ -262,6 +269,8 @@ static void judge_report(struct gv_judge *judge, const json_t *node, const json_
 void gv_judge_init(struct gv_judge *judge, json_t *findings, const json_t *nodes)
 {
     *judge = (struct gv_judge){.findings = findings, .observations = json_array()};
+    /* The first fault is the verdict, and a bad link explains most of the others. */
+    gv_links_judge(findings, judge->observations, nodes);
     compare_nodes(judge, nodes);
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         judge_state(judge, json_array_get(nodes, i));

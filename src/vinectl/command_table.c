@@ -59,8 +59,10 @@ static const struct command commands[] = {
      "Similar events within 30 seconds share a row, which shows the first of them and their COUNT. "
      "The end of a problem has the LEVEL 'over'.\n",
      false, events_command},
-    {"nodes", "[-o wide] [forget NAME]", "list the nodes of the cluster; remove one that is gone",
-     "  nodes forget NAME  remove a node that is dead or has left from the lists of all nodes\n"
+    {"nodes", "[-o wide] [forget NAME...]",
+     "list the nodes of the cluster; remove those that are gone",
+     "  nodes forget NAME...  remove nodes that are dead or have left from the lists of all nodes\n"
+     "  nodes forget --gone  remove all such nodes, as after a scale-down\n"
      "STATUS is alive, suspect (it does not respond), dead or left. SESSION says whether the "
      "queried node has a connection to it; in a cluster of more than 32 nodes, each has only 8 to "
      "12. With -o wide every node is queried, and the table adds when each was last heard, how "
@@ -74,8 +76,13 @@ static const struct command commands[] = {
      true, nodes_command},
     {"reachability", "", "which nodes can reach each other; finds network partitions",
      "Each row is one node's view of the nodes in the columns: 'open' means alive and connected, "
-     "'alive' means alive without a connection. Nodes that others call dead are queried as well.\n"
-     "Exit: 1 when the two nodes of a pair do not agree.\n",
+     "'alive' means alive without a connection. On a link to a node that is alive, 'no-tcp' and "
+     "'no-udp' name "
+     "the transport that does not pass, 'cut' means neither, and 'mtu' that large packets are "
+     "lost. "
+     "Nodes that others call dead are queried as well.\n"
+     "Exit: 1 when two nodes do not see each other alive, a link fails, or a node is refused or "
+     "alone.\n",
      false, reachability_command},
     {"gossip", "[-o wide]", "traffic, queues, repairs, clocks and alarms of the mesh",
      "Queries every node twice, a second apart. OVERFLOWS, REPAIRS and REFUSED (timestamps) count "

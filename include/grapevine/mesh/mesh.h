@@ -161,6 +161,13 @@ GV_MUST_USE enum gv_err gv_mesh_forget_member(struct gv_mesh *mesh, const char *
  */
 GV_MUST_USE enum gv_err gv_mesh_find_host(const struct gv_config *config, struct gv_addr *addr);
 
+/**
+ * `*addr` is what --mesh-advertise-host has resolved to. /etc/hosts often has a loopback address
+ * for the host's own name, which no peer can use. Then it is replaced as by gv_mesh_find_host(),
+ * and the result is true. For a node that listens on all addresses; may block.
+ */
+bool gv_mesh_replace_own_name(const struct gv_config *config, struct gv_addr *addr);
+
 /** Replace options.rate_limiter; the old one stays borrowed. Any thread. Errors: GV_EFULL. */
 GV_MUST_USE enum gv_err gv_mesh_set_rate_limiter(struct gv_mesh *mesh,
                                                  struct gv_rate_limiter *rate_limiter);

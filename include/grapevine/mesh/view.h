@@ -52,7 +52,9 @@ struct gv_mesh_counters {
     X(DATAGRAMS_DROPPED, "datagrams_dropped",                                                      \
       "unauthenticated, repeated or unsendable datagrams were dropped in the last minute")         \
     X(STATE_UNWRITTEN, "state_unwritten", "the state directory could not be written lately")       \
-    X(ALONE, "alone", "the node has seeds, but has joined no other node")
+    X(ALONE, "alone", "the node has seeds, but has joined no other node")                          \
+    X(LINK_FAILING, "link_failing",                                                                \
+      "TCP, UDP or large messages do not pass to a node that is alive")
 
 enum gv_alarm {
 #define GV_ALARM_ID(id, name, text) GV_ALARM_##id,
@@ -80,6 +82,15 @@ struct gv_mesh_session {
     uint64_t age_ms;
 };
 
+/* Why the last connection with a peer has failed. */
+struct gv_link_failure {
+    char peer[GV_NODE_NAME_MAX]; /* "": it did not get to tell; not authenticated */
+    struct gv_addr addr;         /* the peer's end */
+    char text[200];
+    const char *advice; /* static; not NULL if the two nodes differ, and so refuse each other */
+    uint64_t at_ms;     /* monotonic */
+};
+
 struct gv_mesh_view {
     char node[GV_NODE_NAME_MAX];
     char cluster_id[GV_MESH_ID_MAX];
@@ -102,6 +113,8 @@ struct gv_mesh_view {
     uint32_t member_count;
     struct gv_mesh_session *sessions; /* owned; sorted by peer */
     uint32_t session_count;
+    struct gv_link_failure *failures; /* owned; of about the last minute */
+    uint32_t failure_count;
 };
 
 /**

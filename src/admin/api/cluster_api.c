@@ -6,6 +6,7 @@
  */
 #include "admin/admin_internal.h"
 #include "admin/api/cache_state.h"
+#include "admin/api/link_state.h"
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
@@ -55,6 +56,7 @@ static json_t *member_json(const struct gv_mesh_view *view, const struct gv_memb
         json_object_set_new(json, "rtt_us", number(member->rtt_us));
         json_object_set_new(json, "applied", number(member->applied));
         json_object_set_new(json, "missing", number(member->refused));
+        json_object_set_new(json, "link", gv_link_state_json(view, member));
         if (member->knows_clock) {
             json_object_set_new(json, "clock_offset_ms", json_integer(member->clock_offset_ms));
             json_object_set_new(json, "clock_off", json_boolean(gv_member_clock_is_off(member)));
@@ -117,6 +119,8 @@ static json_t *mesh_json(const struct gv_admin_parts *parts, const struct gv_mes
         json_object_set_new(mesh, "digest", hex(view->digest));
         json_object_set_new(mesh, "clock_is_right", json_boolean(view->clock_is_right));
         json_object_set_new(mesh, "alarms", alarms_json(view));
+        json_object_set_new(mesh, "refused", gv_link_state_refused(view));
+        json_object_set_new(mesh, "join_error", gv_link_state_join_error(view));
     }
     if (gv_recorder_is_settled(parts->recorder, view->digest, gv_clock_us() / 1000)) {
         json_object_set_new(mesh, "settled_digest", hex(view->digest));
@@ -246,6 +250,7 @@ void gv_cluster_api_nodes(const struct gv_admin_parts *parts,
     json_t *json = json_pack("{s:s, s:s, s:o, s:s?}", "node", view.node, "cluster_id",
                              view.cluster_id, "nodes", members_json(&view), "tls_name",
                              parts->shared->config->cluster_tls_name);
+    json_object_set_new(json, "mesh", mesh_json(parts, &view));
     gv_mesh_view_deinit(&view);
     gv_response_json(response, 200, json);
 }

@@ -1,7 +1,7 @@
 /* membership.c - the findings about a node that lacks its cluster, or a part; see findings.h. */
 #include "admin/verdict/findings.h"
 
-#include "grapevine/mesh/view.h"
+#include "admin/api/link_state.h"
 
 /* What differs, if a peer was reached but could not be joined; else NULL. */
 static const char *find_difference(const struct gv_mesh_view *view)
@@ -16,6 +16,38 @@ static const char *find_difference(const struct gv_mesh_view *view)
                                                  : NULL;
 }
 
+static json_t *describe_cause(const char *difference, const struct gv_link_failure *error)
+{
+    static const char loss[] =
+        "It serves requests, but shares no caches, loads or limits with other nodes.";
+    char addr[GV_ADDR_TEXT_BYTES];
+    if (difference != NULL) {
+        return json_sprintf("A peer has another %s. %s", difference, loss);
+    }
+    return error != NULL ? json_sprintf("No node responds at its seeds (%s: %s). %s",
+                                        gv_addr_format(&error->addr, addr), error->text, loss)
+                         : json_sprintf("No node responds at its seeds. %s", loss);
+}
+
+static json_t *advise(const struct gv_mesh_view *view, const char *difference,
+                      const struct gv_link_failure *error)
+{
+    if (difference != NULL) {
+        return json_sprintf("Give all nodes the same %s; the log event mesh.refused has both "
+                            "values. %s",
+                            difference,
+                            view->mesh.refused_clock > 0 ? "No restart is needed."
+                                                         : "Then restart this node.");
+    }
+    if (view->bound.family == 4 &&
+        (view->advertised.family == 6 || (error != NULL && error->addr.family == 6))) {
+        return json_string("Its seeds are IPv6 addresses, but it listens only on IPv4. Restart all "
+                           "nodes with --host ::.");
+    }
+    return json_string("Check that a seed is the --mesh-port of a running node, open for TCP and "
+                       "UDP. If this is the first node, start the others.");
+}
+
 void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
                          const struct gv_mesh_view *view)
 {
@@ -23,6 +55,7 @@ void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
         return;
     }
     const char *difference = find_difference(view);
+    const struct gv_link_failure *error = gv_link_state_join_failure(view);
     json_t *title = json_sprintf("Node %s is alone: it has not joined its cluster", view->node);
     json_t *seeds = json_object();
     for (size_t i = 0; i < config->seeds.count; i++) {
@@ -35,20 +68,11 @@ void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
             .id = GV_FINDING_ALONE,
             .subject = json_incref(title),
             .title = title,
-            .evidence = json_sprintf(
-                "%s%s. It serves requests, but shares no caches, loads or limits with other nodes.",
-                difference != NULL ? "A peer has another " : "No node responds at its seeds",
-                difference != NULL ? difference : ""),
+            .evidence = describe_cause(difference, error),
             .culprit = config->seeds.count > 0
                            ? json_sprintf("Its --seeds are %s.", gv_tally_leaders(seeds, 0).text)
                            : json_string("Its seeds come from service discovery."),
-            .remedy = difference != NULL
-                          ? json_sprintf("Give all nodes the same %s; the log event mesh.refused "
-                                         "has both values.",
-                                         difference)
-                          : json_string("Check that a seed is the --mesh-port of a running node, "
-                                        "open for TCP and UDP. If this is the first node, start "
-                                        "the others.")});
+            .remedy = advise(view, difference, error)});
     json_decref(seeds);
 }
 

@@ -59,33 +59,60 @@ static bool find_towards_seeds(const struct gv_config *config, bool are_numeric,
     return false;
 }
 
-/* Names come last: a lookup delays the start, and a seed's name may not exist yet. */
+/* A lookup delays the start, so names are used only where there is a choice of addresses. */
 enum gv_err gv_mesh_find_host(const struct gv_config *config, struct gv_addr *addr)
 {
-    bool is_found = find_towards_seeds(config, true, addr) || gv_source_find(NULL, addr) == GV_OK ||
-                    gv_source_find_only(addr) == GV_OK || find_towards_seeds(config, false, addr);
+    bool has_choice = gv_source_find_only(addr) != GV_OK;
+    bool is_found = find_towards_seeds(config, true, addr) ||
+                    (has_choice && find_towards_seeds(config, false, addr)) ||
+                    gv_source_find(NULL, addr) == GV_OK || !has_choice;
     return is_found ? GV_OK : GV_ENOTFOUND;
+}
+
+bool gv_mesh_replace_own_name(const struct gv_config *config, struct gv_addr *addr)
+{
+    struct gv_slice text = gv_slice_text(config->mesh_advertise_host);
+    struct gv_addr found;
+    if (!gv_addr_is_loopback(addr) || gv_addr_parse(text, 1, &found) == GV_OK ||
+        gv_slice_starts_with(text, "localhost") || gv_mesh_find_host(config, &found) != GV_OK) {
+        return false;
+    }
+    found.port = addr->port;
+    *addr = found;
+    return true;
+}
+
+static enum gv_err read_advertised(const struct gv_config *config, const struct gv_addr *bound,
+                                   struct gv_addr *addr)
+{
+    /* Behind a port mapping, other nodes connect to another port than the bound one. */
+    struct gv_addr given;
+    char shown[GV_ADDR_TEXT_BYTES];
+    const char *text = config->mesh_advertise_host;
+    bool is_parsed = gv_addr_parse(gv_slice_text(text), bound->port, &given) == GV_OK;
+    enum gv_err err =
+        read_host("mesh-advertise-host", text, is_parsed ? given.port : bound->port, addr);
+    if (err == GV_OK && gv_addr_is_unspecified(addr)) {
+        /* Event: --mesh-advertise-host is an address such as 0.0.0.0, at which no other node can
+         * reach this one. */
+        gv_log(GV_LOG_ERROR, "address.unspecified", GV_STR("mesh-advertise-host", text),
+               GV_STR("advice", "give the address at which others reach this node"));
+        return GV_EINVAL;
+    }
+    if (err == GV_OK && gv_addr_is_unspecified(bound) && gv_mesh_replace_own_name(config, addr)) {
+        /* Event: The name in --mesh-advertise-host resolves to a loopback address, so the node
+         * advertises the address of its route to the seeds. */
+        gv_log(GV_LOG_WARN, "address.loopback", GV_STR("mesh-advertise-host", text),
+               GV_STR("instead", gv_addr_format(addr, shown)));
+    }
+    return err;
 }
 
 enum gv_err gv_address_advertise(const struct gv_config *config, const struct gv_addr *bound,
                                  struct gv_addr *addr)
 {
     if (is_given(config->mesh_advertise_host)) {
-        /* Behind a port mapping, other nodes connect to another port than the bound one. */
-        struct gv_addr given;
-        const char *text = config->mesh_advertise_host;
-        bool is_parsed = gv_addr_parse(gv_slice_text(text), bound->port, &given) == GV_OK;
-        enum gv_err err =
-            read_host("mesh-advertise-host", text, is_parsed ? given.port : bound->port, addr);
-        if (err == GV_OK && gv_addr_is_unspecified(addr)) {
-            /* Event: --mesh-advertise-host is an address such as 0.0.0.0, at which no other node
-             * can reach this one. */
-            gv_log(GV_LOG_ERROR, "address.unspecified",
-                   GV_STR("mesh-advertise-host", config->mesh_advertise_host),
-                   GV_STR("advice", "give the address at which others reach this node"));
-            err = GV_EINVAL;
-        }
-        return err;
+        return read_advertised(config, bound, addr);
     }
     if (!gv_addr_is_unspecified(bound)) {
         *addr = *bound;
@@ -100,6 +127,13 @@ enum gv_err gv_address_advertise(const struct gv_config *config, const struct gv
                              "no address or several"),
                GV_STR("advice", "say how others reach this node: --mesh-advertise-host"));
         return GV_ENOTFOUND;
+    }
+    if (found.family == 6 && bound->family == 4) {
+        /* Event: The node reaches its seeds by IPv6, but listens only on IPv4, so no peer can
+         * connect to it. */
+        gv_log(
+            GV_LOG_WARN, "address.other_family",
+            GV_STR("advice", "the seeds are IPv6, but this node listens on IPv4: use --host ::"));
     }
     found.port = bound->port;
     *addr = found;

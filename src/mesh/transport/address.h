@@ -19,8 +19,7 @@ GV_MUST_USE enum gv_err gv_address_bind(const struct gv_config *config, bool may
 
 /**
  * The address to advertise: --mesh-advertise-host; else the bound one, unless it is a wildcard;
- * else the source address of this host's route to the first numeric seed, or of its default route.
- * Never a wildcard.
+ * else as gv_mesh_find_host(). Never a wildcard.
  * Errors: GV_EINVAL --mesh-advertise-host cannot be read; GV_ENOTFOUND none could be found
  * (logged).
  */

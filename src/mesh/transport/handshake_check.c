@@ -111,10 +111,11 @@ const char *gv_handshake_check_advice(const struct gv_handshake_check *check)
     } rows[] = {
         {"cluster_id", "give both the same --cluster-id, or this node other --seeds"},
         {"block_bytes", "give both the same --block-bytes"},
-        {"fingerprint", "the keys are the same, the fingerprint lines are not: copy the whole "
-                        "--mesh-keyring file of a node that took part in the rotation"},
+        {"fingerprint",
+         "the keys are the same, the fingerprint lines are not: copy the whole "
+         "--mesh-keyring file of a node that took part in the rotation, and restart"},
         {"key", "give both the same --mesh-keyring file; after a rotation that of a node that "
-                "took part"},
+                "took part; then restart the node"},
         {"clock", "the clocks differ by more than a day: synchronize them; no restart is needed"},
         {"protocol", "bring both to the same version"},
         {"session_version", "bring both to the same version"},

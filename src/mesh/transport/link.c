@@ -86,6 +86,35 @@ static const char *peer_name(const struct gv_link *link, char text[GV_ADDR_TEXT_
     return link->hello.node[0] != '\0' ? link->hello.node : gv_addr_format(&link->addr, text);
 }
 
+void gv_link_note_failure(const struct gv_link *link, const char *text, const char *advice)
+{
+    if (!link->outgoing && link->hello.node[0] == '\0') {
+        return; /* a port scan or a TCP health check is no peer */
+    }
+    struct gv_link_failure failure = {.addr = link->addr, .advice = advice, .at_ms = now_ms()};
+    memcpy(failure.peer, link->hello.node, sizeof failure.peer);
+    (void)snprintf(failure.text, sizeof failure.text, "%s", text);
+    gv_link_failures_add(&link->links->failures, &failure);
+}
+
+/* The stream of a link in state `was` has closed, which this node has not asked for. */
+static void note_closed(const struct gv_link *link, enum gv_link_state was, enum gv_err why)
+{
+    bool is_late = now_ms() - link->since_ms >= GV_LINK_HANDSHAKE_MS;
+    if (was == GV_LINK_CONNECTING) {
+        gv_link_note_failure(link,
+                             why == GV_EREFUSED              ? "connection refused"
+                             : is_late || why == GV_ETIMEOUT ? "connection timed out"
+                                                             : "no route to host",
+                             NULL);
+    } else if (was == GV_LINK_HANDSHAKE && link->outgoing) {
+        gv_link_note_failure(link, is_late ? "handshake timed out" : "closed during the handshake",
+                             NULL);
+    } else if (was == GV_LINK_OPEN && why != GV_OK) {
+        gv_link_note_failure(link, "connection lost", NULL);
+    }
+}
+
 /* A session that was closed in good order has no error to name. */
 static void log_closed(const struct gv_link *link, enum gv_err why)
 {
@@ -106,6 +135,7 @@ static void on_closed(void *owner, enum gv_err why)
         if (was == GV_LINK_OPEN) {
             log_closed(link, why);
         }
+        note_closed(link, was, why);
         report_end(link, was, true);
     }
     gv_list_remove(&link->in_all);
@@ -153,6 +183,9 @@ static void refuse(struct gv_link *link, const struct gv_handshake_check *check)
     if (gv_session_refuse(link->session, check->refusal, text, &link->out) != GV_OK) {
         gv_buf_clear(&link->out);
     }
+    (void)snprintf(text, sizeof text, "its %s is %.64s, not %.64s", check->what, check->theirs,
+                   check->ours);
+    gv_link_note_failure(link, text, gv_handshake_check_advice(check));
     /* All else needs a restart of one of the two, whereas a clock can be set at any moment. */
     if (link->outgoing && check->refusal != GV_REFUSAL_CLOCK) {
         gv_backoff_add(&link->links->backoff, &link->addr, now_ms());
@@ -164,6 +197,7 @@ static void note_stranger(struct gv_link *link)
 {
     char addr[GV_ADDR_TEXT_BYTES];
     gv_handshake_check_count(&link->links->mesh->counters, GV_REFUSAL_STRANGER);
+    gv_link_note_failure(link, "it is a node of another cluster", NULL);
     if (may_log(link, "mesh.stranger")) {
         /* Event: A node of another cluster has answered at an address that a member of this one
          * had, or has looked for such a member here. The clusters stay apart. If the two nodes
@@ -215,6 +249,7 @@ static void abort_session(struct gv_link *link, const char *why, struct gv_slice
         gv_log(GV_LOG_WARN, "session.broken", GV_STR("peer", peer), GV_STR("why", why),
                GV_BYTES("said", reason), GV_FLAG("was_open", was_open));
     }
+    gv_link_note_failure(link, why, NULL);
     if (link->outgoing && !was_open) {
         gv_backoff_add(&link->links->backoff, &link->addr, now_ms());
     }
@@ -237,12 +272,12 @@ static void warn_of_keys(const struct gv_link *link)
         (peer->has_our_key && gv_keyring_has(gv_keys_live(link->links->mesh), peer->key));
     if (!is_shared && may_log(link, "key.unshared")) {
         /* Event: This node or its peer has missed the last steps of a key rotation. Repeat `vinectl
-         * keys use` and `vinectl keys retire`. */
+         * keys install`, `keys use` and `keys retire`. */
         gv_log(GV_LOG_WARN, "key.unshared", GV_STR("peer", link->hello.node),
                GV_STR("ours", gv_key_id_format(own, ours)),
                GV_STR("theirs", gv_key_id_format(peer->key, theirs)),
                GV_STR("advice", "end the rotation: vinectl keys list shows who lacks which step; "
-                                "take keys use and keys retire again"));
+                                "repeat keys install, keys use and keys retire"));
     }
 }
 
@@ -262,6 +297,8 @@ static void become_open(struct gv_link *link)
         return;
     }
     gv_backoff_remove(&links->backoff, &link->addr);
+    gv_link_failures_clear(&links->failures, link->hello.node,
+                           link->outgoing ? &link->addr : &link->hello.gossip_addr);
     mesh->counters.sessions_opened += 1;
     gv_datagrams_allow(mesh->datagrams, link->hello.node, link->hello.boot_id);
     char addr[GV_ADDR_TEXT_BYTES];

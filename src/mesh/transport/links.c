@@ -116,6 +116,7 @@ static void dial(struct gv_links *links, const struct gv_addr *addr)
     enum gv_err err = gv_stream_connect(links->mesh->loop, addr, &gv_link_events, link,
                                         gv_link_limits, &link->stream);
     if (err != GV_OK) {
+        gv_link_note_failure(link, err == GV_EIO ? "no route to host" : gv_err_text(err), NULL);
         gv_list_remove(&link->in_all);
         links->count -= 1;
         gv_mem_free(GV_MEM_GOSSIP, link);
@@ -304,6 +305,12 @@ uint32_t gv_links_describe(const struct gv_links *links, struct gv_mesh_session 
         count += 1;
     }
     return count;
+}
+
+uint32_t gv_links_failures(const struct gv_links *links, struct gv_link_failure *failures,
+                           uint32_t room)
+{
+    return gv_link_failures_list(&links->failures, now_ms(), failures, room);
 }
 
 /* ---- set-up ------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@
 #include "grapevine/crypto/session.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/transport/backoff.h"
+#include "mesh/transport/link_failures.h"
 
 #define GV_LINKS_MAX 4608 /* two for each member, and some that never authenticate */
 /* Limit of clusters, in ms: The handshake between two nodes. Beyond: The connection is closed. */
@@ -46,6 +47,7 @@ struct gv_links {
     struct gv_map by_id;  /* OPEN links */
     struct gv_buf failed; /* struct gv_addr: connects that failed at once */
     struct gv_backoff backoff;
+    struct gv_link_failures failures;
     uint64_t last_id;
     uint32_t count;           /* in `all` */
     uint32_t handshake_count; /* accepted and not authenticated yet */
@@ -64,6 +66,8 @@ enum gv_link_state gv_link_detach(struct gv_link *link);
 void gv_link_flush(struct gv_link *link);
 /** Close the session from this side, after sending what is left. */
 void gv_link_end(struct gv_link *link);
+/** Keep why the link has failed. `advice`: see struct gv_link_failure. */
+void gv_link_note_failure(const struct gv_link *link, const char *text, const char *advice);
 
 /* ---- links.c ---- */
 /** Free the set when it is closing and its last link is gone; else do nothing. */

@@ -239,7 +239,7 @@ static enum outcome list(const struct context *context)
             &answers, "%s: %zu nodes %s, %zu did not respond%s",
             same ? verdict_word(&answers) : "DEGRADED", answers.answered,
             same ? "have the same keys" : "differ", answers.silent,
-            same ? "" : "; end the rotation: keys use and keys retire may be taken again");
+            same ? "" : "; end the rotation: repeat keys install, keys use and keys retire");
     }
     answers_deinit(&answers);
     return outcome;

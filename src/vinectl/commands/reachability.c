@@ -3,8 +3,11 @@
  *
  * A row is the node that reports, a column the node it reports about. Nodes that are seen as dead
  * are asked as well: a node that answers although others see it as dead is what this command finds.
+ * The links between nodes that see each other alive are judged as by `vinectl status`.
  */
+#include "grapevine/verdict/links.h"
 #include "vinectl/ask.h"
+#include "vinectl/overview.h"
 #include "vinectl/table.h"
 #include "vinectl/terminal.h"
 #include "vinectl/visible.h"
@@ -51,6 +54,17 @@ static const char *state_name(const json_t *node)
     return strcmp(text_of(node, "status"), "alive") != 0 ? text_of(node, "status")
            : flag_of(node, "connected")                  ? "open"
                                                          : "alive";
+}
+
+/* The state, or what does not pass on the link. */
+static const char *cell_text(const json_t *node)
+{
+    const json_t *link = json_object_get(node, "link");
+    bool lacks_udp = gv_json_is(link, "udp", "failing");
+    return gv_json_is(link, "tcp", "failing")              ? (lacks_udp ? "cut" : "no-tcp")
+           : gv_json_is(link, "large_messages", "failing") ? "mtu"
+           : lacks_udp                                     ? "no-udp"
+                                                           : state_name(node);
 }
 
 static bool is_reachable(const char *state_name)
@@ -132,7 +146,7 @@ static void print_columns(const struct context *context, const struct answers *a
         for (size_t k = first; k < first + count; k++) {
             table_text(&table, answer == NULL || answer->json == NULL
                                    ? "?"
-                                   : state_name(answer_member(answer, names->items[k])));
+                                   : cell_text(answer_member(answer, names->items[k])));
         }
     }
     table_print(&table, context->headers);
@@ -177,6 +191,42 @@ static json_t *matrix_json(const struct answers *answers, const struct names *na
     return matrix;
 }
 
+/* A new array of the findings about links, refused nodes, and nodes that are alone. */
+static json_t *judge_links(const struct answers *answers)
+{
+    json_t *nodes = json_array();
+    json_t *alone = json_array();
+    json_t *findings = json_object();
+    json_t *observations = json_array();
+    for (size_t i = 0; i < answers->count; i++) {
+        const struct answer *answer = &answers->items[i];
+        json_t *mesh = json_object_get(answer->json, "mesh");
+        json_array_append_new(nodes,
+                              json_pack("{s:s, s:s, s:{s:O*, s:O*}}", "name", answer->node, "state",
+                                        answer->status, "status", "members",
+                                        json_object_get(answer->json, "nodes"), "mesh", mesh));
+        if (item_with(mesh, "alarms", "alarm", "alone") != NULL) {
+            json_array_append_new(alone, gv_observation_new(GV_FINDING_ALONE, answer->node, ""));
+        }
+    }
+    gv_links_judge(findings, observations, nodes);
+    if (json_object_size(findings) == 0) {
+        gv_findings_add_observed(findings, GV_FINDING_ALONE, "Node", alone);
+    }
+    json_t *list = json_array();
+    const char *subject;
+    json_t *finding;
+    json_object_foreach(findings, subject, finding)
+    {
+        json_array_append(list, finding);
+    }
+    json_decref(observations);
+    json_decref(findings);
+    json_decref(alone);
+    json_decref(nodes);
+    return list;
+}
+
 static enum outcome report(const struct context *context, const struct answers *answers,
                            const struct names *names)
 {
@@ -185,20 +235,29 @@ static enum outcome report(const struct context *context, const struct answers *
         print_matrix(context, answers, names);
     }
     check_pairs(context, answers, &findings);
-    bool good = findings.one_sided + findings.disconnected + findings.silent == 0;
+    json_t *links = judge_links(answers);
+    bool are_all_alive = findings.one_sided + findings.disconnected + findings.silent == 0;
+    bool good = are_all_alive && json_array_size(links) == 0;
+    if (!context->json) {
+        overview_print_alarms(context, links, true);
+    }
     if (context->json) {
         print_verdict_json(answers,
-                           json_pack("{s:b, s:i, s:i, s:i, s:o, s:O}", "healthy", good, "one_sided",
-                                     (int)findings.one_sided, "apart", (int)findings.disconnected,
-                                     "silent", (int)findings.silent, "matrix",
-                                     matrix_json(answers, names), "pairs", findings.list));
+                           json_pack("{s:b, s:i, s:i, s:i, s:o, s:O, s:O}", "healthy", good,
+                                     "one_sided", (int)findings.one_sided, "apart",
+                                     (int)findings.disconnected, "silent", (int)findings.silent,
+                                     "matrix", matrix_json(answers, names), "pairs", findings.list,
+                                     "findings", links));
     } else if (good) {
         print_line(stdout, "healthy: all %zu nodes reach each other", answers->answered);
+    } else if (are_all_alive) {
+        print_verdict_line(answers, "DEGRADED: %s", text_of(json_array_get(links, 0), "title"));
     } else {
         print_verdict_line(answers,
                            "DEGRADED: %zu one-sided pairs, %zu pairs apart, %zu nodes silent",
                            findings.one_sided, findings.disconnected, findings.silent);
     }
+    json_decref(links);
     json_decref(findings.list);
     return answers_outcome(answers, good);
 }

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define ALARMS_SHOWN 5
+#define NAMES_SHOWN 5
 
 struct summary {
     json_t *overview; /* owned; NULL: the endpoint gave none */
@@ -39,7 +39,7 @@ static void add_node(struct table *table, const struct answer *answer, struct su
     const json_t *json = answer->json;
     const json_t *tries = json_object_get(json, "forest");
     bool ready = flag_of(json, "ready");
-    summary->nodes += !member_has_status(answer, "left");
+    summary->nodes += 1;
     summary->in_flight += number_of(json, "in_flight");
     table_text(table, answer->node);
     table_text(table, answer->status);
@@ -153,7 +153,7 @@ static void print_mesh_alarms(const struct answers *answers)
         }
     }
     if (json_array_size(texts) > 0) {
-        print_line(stdout, "alarms: %s", gv_json_join(texts, ALARMS_SHOWN).text);
+        print_line(stdout, "alarms: %s", gv_json_join(texts, NAMES_SHOWN).text);
     }
     json_decref(texts);
 }
@@ -171,16 +171,25 @@ static void print_tables(const struct context *context, const struct answers *an
     static const char *const optional[] = {"CLIENTS", "TRIES", "ENTRIES", "DIGEST", "UP", NULL};
     nodes.optional = optional;
     table_init(&pools, pool_names);
+    json_t *left = json_array();
     for (size_t i = 0; i < answers->count; i++) {
-        add_node(&nodes, &answers->items[i], summary);
+        if (member_has_status(&answers->items[i], "left")) {
+            json_array_append_new(left, json_string(answers->items[i].node));
+        } else {
+            add_node(&nodes, &answers->items[i], summary);
+        }
     }
     add_pools(workers, &pools, summary);
     if (!context->json) {
         table_print(&nodes, context->headers);
+        if (json_array_size(left) > 0) {
+            print_line(stdout, "left: %s", gv_json_join(left, NAMES_SHOWN).text);
+        }
         putchar('\n');
         table_print(&pools, context->headers);
         putchar('\n');
     }
+    json_decref(left);
     table_deinit(&nodes);
     table_deinit(&pools);
 }
@@ -265,7 +274,11 @@ static void print_verdict(const struct answers *answers, const struct summary *s
         print_verdict_line(answers, "DEGRADED: %s", problem);
         return;
     }
-    struct headline headline = overview_headline(summary->overview);
+    /* The findings of this command are newer than those of the overview. */
+    json_t *merged = json_pack("{s:O, s:b}", "alarms", summary->findings, "saturated",
+                               flag_of(summary->overview, "saturated"));
+    struct headline headline = overview_headline(merged);
+    json_decref(merged);
     bool is_one = summary->nodes == 1;
     print_line(stdout,
                "%s: %s%zu node%s of cluster %s%s, %" PRIu64 " of %" PRIu64

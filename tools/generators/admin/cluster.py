@@ -23,6 +23,7 @@ from .workers import NODE
 
 BAD_BODY = Refusal(400, "invalid_type", "The body is not a JSON object, or lacks its field.")
 DIGEST = text("Equal on nodes that have applied the same operations.")
+LINK_RESULT = word("ok, failing, unknown")
 POOL_COUNTS = record(total=integer(), ready=integer(), draining=integer())
 
 SCHEMAS: dict[str, Json] = {
@@ -41,9 +42,42 @@ SCHEMAS: dict[str, Json] = {
         rtt_us=integer("The round-trip time."),
         applied=integer("Its operations that were applied here."),
         missing=integer("Of these, those that were refused for their time and are not repaired yet."),
+        link=Maybe(ref("Link")),
         clock_offset_ms=Maybe(integer("By how much its clock differs, once that is known.")),
         clock_off=Maybe(flag("Whether that is too much.")),
         last_contact_age_ms=Maybe(integer()),
+    ),
+    "Link": record(
+        "What passes between the responding node and a member. In a cluster of more than 32 nodes, most pairs have no link.",
+        tcp=LINK_RESULT,
+        udp=LINK_RESULT,
+        large_messages=LINK_RESULT,
+        observed_address=Maybe(text("The member's end of the connection, to compare with its `address`.")),
+        last_error=Maybe(text("Why a connection has failed or was refused lately, if none has opened since.")),
+        last_error_age_ms=Maybe(integer()),
+    ),
+    "Mesh": record(
+        "A node's part in the mesh.",
+        enabled=flag(),
+        encrypted=flag(),
+        synced=flag("It has caught up with the other nodes since its start."),
+        bound=text("The address on which it listens."),
+        advertised=text("The address that it tells other nodes."),
+        digest=DIGEST,
+        settled_digest=Maybe(text("The digest, if it has not changed for five seconds.")),
+        clock_is_right=flag(),
+        alarms=array(record(alarm=text(), meaning=text())),
+        join_error=Maybe(text("Why a connection with a seed or another node that is no member has failed lately.")),
+        refused=array(
+            record(
+                node=text("The name that it gave, which is not authenticated."),
+                address=text(),
+                reason=text("What differs."),
+                advice=text(),
+                age_ms=integer(),
+            ),
+            "The nodes that it has refused within about the last minute.",
+        ),
     ),
     "Forest": record(
         "Sums over all prefix trees of a node.",
@@ -68,17 +102,7 @@ SCHEMAS: dict[str, Json] = {
         uptime_s=integer(),
         wall_ms=integer("Its clock, in Unix time."),
         block_bytes=integer("Its `--block-bytes`."),
-        mesh=record(
-            enabled=flag(),
-            encrypted=flag(),
-            synced=flag("It has caught up with the other nodes since its start."),
-            bound=text("The address on which it listens."),
-            advertised=text("The address that it tells other nodes."),
-            digest=DIGEST,
-            settled_digest=Maybe(text("The digest, if it has not changed for five seconds.")),
-            clock_is_right=flag(),
-            alarms=array(record(alarm=text(), meaning=text())),
-        ),
+        mesh=ref("Mesh"),
         members=array(ref("Member")),
         sessions=array(
             record(
@@ -121,6 +145,7 @@ CLUSTER = {
                 cluster_id=text(),
                 nodes=array(ref("Member")),
                 tls_name=nullable(text("The `--cluster-tls-name`.")),
+                mesh=ref("Mesh"),
             )
         ),
     ),

@@ -1,0 +1,15 @@
+/*
+ * links.h - judges the links of the mesh by the health records that the nodes keep of them.
+ *
+ * `nodes` is as in judge.h; of each "status", only "members" and "mesh" are read. Nodes of 0.6.0
+ * and earlier keep no records, so a link between two of them is not judged. Pure.
+ */
+#ifndef GV_VERDICT_LINKS_H
+#define GV_VERDICT_LINKS_H
+
+#include "grapevine/verdict/catalogue.h"
+
+/** Add what is wrong to `findings`, and to the array `observations`. */
+void gv_links_judge(json_t *findings, json_t *observations, const json_t *nodes);
+
+#endif
