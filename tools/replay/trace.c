@@ -5,18 +5,24 @@
  *   agentic       {"trace", "t": s, "in", "out", "h": [[first, count], ..]}               64 tokens
  *   text          {"timestamp_us", "session", "prompt", "output"}
  *
- * Times in the conversation trace have a resolution of 3 s: the requests of one step are spread
- * over it at random, in their order. The agentic trace has no start times of sessions: they are
- * drawn from the interval --session-spread-s. Both use --seed.
+ * Times in the public conversation trace have a resolution of 3 s: the requests of one step are
+ * spread over it at random, in their order. The agentic trace has no start times of sessions: they
+ * are drawn from the interval --session-spread-s. Both use --seed.
+ *
+ * A value that cannot be understood ends the reading, since figures of a misread trace look right.
  */
 #include "replay.h"
 #include <jansson.h>
+#include <math.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define CONVERSATION_STEP_US 3000000U
 #define CONVERSATION_BLOCK   512
 #define AGENTIC_BLOCK        64
+#define TIME_MAX_US          9e18 /* far beyond Unix time, and still an integer of 64 bits */
 
 struct reader {
     struct trace *trace;
@@ -27,6 +33,7 @@ struct reader {
     uint64_t session_start_us;
     double session_last_s; /* time of the last request, since the start of the session */
     double session_cut_s;  /* time removed from the session by --gap-max-s */
+    char problem[256];     /* of the present line; "": none, or there is no memory */
 };
 
 static const uint64_t name_secret[2] = {0x7265706c6179, 0x74726163};
@@ -102,28 +109,91 @@ static enum trace_format format_of(const json_t *line)
     return json_object_get(line, "prompt") != NULL ? TRACE_TEXT : TRACE_AUTO;
 }
 
-static uint64_t whole(const json_t *line, const char *name)
+__attribute__((format(printf, 2, 3))) static bool refuse(struct reader *reader, const char *format,
+                                                         ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(reader->problem, sizeof reader->problem, format, args);
+    va_end(args);
+    return false;
+}
+
+/* Tools such as pandas write whole numbers as 2048.0. */
+static bool is_count(const json_t *value)
+{
+    double number = json_number_value(value);
+    return json_is_number(value) && number >= 0 && number <= UINT32_MAX && floor(number) == number;
+}
+
+static bool read_tokens(struct reader *reader, const json_t *line, const char *const names[2],
+                        struct request *request)
+{
+    const json_t *values[] = {json_object_get(line, names[0]), json_object_get(line, names[1])};
+    for (size_t i = 0; i < 2; i++) {
+        if (!is_count(values[i])) {
+            return refuse(reader, "\"%s\" must be a whole number of tokens", names[i]);
+        }
+    }
+    request->prompt_tokens = (uint64_t)json_number_value(values[0]);
+    request->output_tokens = (uint32_t)json_number_value(values[1]);
+    return true;
+}
+
+/* `unit_us`: microseconds in the unit of the member `name`. */
+static bool read_time(struct reader *reader, const json_t *line, const char *name, double unit_us,
+                      uint64_t *at_us)
 {
     const json_t *value = json_object_get(line, name);
-    return json_is_integer(value) && json_integer_value(value) > 0
-               ? (uint64_t)json_integer_value(value)
-               : 0;
+    double us = json_number_value(value) * unit_us;
+    if (!json_is_number(value) || us < 0 || us > TIME_MAX_US) {
+        return refuse(reader, "\"%s\" must be a number of %s, from 0 on", name,
+                      unit_us == 1     ? "microseconds"
+                      : unit_us == 1e3 ? "milliseconds"
+                                       : "seconds");
+    }
+    *at_us = (uint64_t)llround(us);
+    return true;
+}
+
+/* An id is a whole number, or a text such as a hash. */
+static bool read_id(struct reader *reader, const json_t *value, uint64_t *id)
+{
+    if (json_is_string(value)) {
+        *id = gv_siphash(name_secret, gv_slice_text(json_string_value(value)));
+    } else if (json_is_integer(value) || is_count(value)) {
+        *id = json_is_integer(value) ? (uint64_t)json_integer_value(value)
+                                     : (uint64_t)json_real_value(value);
+    } else {
+        return refuse(reader, "each of \"hash_ids\" must be a whole number or a text");
+    }
+    return true;
 }
 
 static bool read_conversation(struct reader *reader, const json_t *line, struct request *request)
 {
     const json_t *ids = json_object_get(line, "hash_ids");
-    request->at_us = whole(line, "timestamp") * 1000;
-    request->prompt_tokens = whole(line, "input_length");
-    request->output_tokens = (uint32_t)whole(line, "output_length");
-    for (size_t i = 0; i < json_array_size(ids); i++) {
-        uint64_t id = (uint64_t)json_integer_value(json_array_get(ids, i));
-        if (!add_run(reader, request, id, 1)) {
+    if (!read_time(reader, line, "timestamp", 1e3, &request->at_us) ||
+        !read_tokens(reader, line, (const char *[]){"input_length", "output_length"}, request)) {
+        return false;
+    }
+    /* The last block may be left out unless it is full. */
+    uint64_t full = request->prompt_tokens / CONVERSATION_BLOCK;
+    size_t count = json_array_size(ids);
+    if (!json_is_array(ids) || count < full || count > full + 1) {
+        return refuse(
+            reader,
+            "\"hash_ids\" must be a list with one id for each %d tokens, but %zu tokens have %zu",
+            CONVERSATION_BLOCK, (size_t)request->prompt_tokens, count);
+    }
+    for (size_t i = 0; i < count; i++) {
+        uint64_t id = 0;
+        if (!read_id(reader, json_array_get(ids, i), &id) || !add_run(reader, request, id, 1)) {
             return false;
         }
         request->session = i <= 1 ? id : request->session; /* all prompts share the first block */
     }
-    return json_is_array(ids);
+    return true;
 }
 
 /* The time of the session's next request if no gap is longer than --gap-max-s. */
@@ -142,6 +212,10 @@ static bool read_agentic(struct reader *reader, const json_t *line, struct reque
     const json_t *runs = json_object_get(line, "h");
     double at_s = json_number_value(json_object_get(line, "t"));
     if (name == NULL || !json_is_array(runs)) {
+        return refuse(reader, "\"trace\" must be a text, and \"h\" a list");
+    }
+    if (!read_time(reader, line, "t", 1e6, &request->at_us) ||
+        !read_tokens(reader, line, (const char *[]){"in", "out"}, request)) {
         return false;
     }
     uint64_t hash = gv_siphash(name_secret, gv_slice_text(name));
@@ -156,12 +230,13 @@ static bool read_agentic(struct reader *reader, const json_t *line, struct reque
     at_s = cut_gap(reader, at_s);
     request->session = hash;
     request->at_us = reader->session_start_us + (uint64_t)(at_s > 0 ? at_s * 1e6 : 0);
-    request->prompt_tokens = whole(line, "in");
-    request->output_tokens = (uint32_t)whole(line, "out");
     for (size_t i = 0; i < json_array_size(runs); i++) {
         const json_t *run = json_array_get(runs, i);
-        uint64_t first = (uint64_t)json_integer_value(json_array_get(run, 0));
-        uint64_t count = (uint64_t)json_integer_value(json_array_get(run, 1));
+        if (!is_count(json_array_get(run, 0)) || !is_count(json_array_get(run, 1))) {
+            return refuse(reader, "each of \"h\" must be two whole numbers, [first, count]");
+        }
+        uint64_t first = (uint64_t)json_number_value(json_array_get(run, 0));
+        uint64_t count = (uint64_t)json_number_value(json_array_get(run, 1));
         if (!add_run(reader, request, reader->session_index << 32 | first, count)) {
             return false;
         }
@@ -169,14 +244,17 @@ static bool read_agentic(struct reader *reader, const json_t *line, struct reque
     return true;
 }
 
-static bool read_text(const json_t *line, struct request *request)
+static bool read_text(struct reader *reader, const json_t *line, struct request *request)
 {
     const json_t *prompt = json_object_get(line, "prompt");
     const char *session = json_string_value(json_object_get(line, "session"));
-    if (!json_is_string(prompt)) {
+    if (!json_is_string(prompt) || (session == NULL && json_object_get(line, "session") != NULL)) {
+        return refuse(reader, "\"prompt\" and \"session\" must be texts");
+    }
+    if (json_object_get(line, "timestamp_us") != NULL &&
+        !read_time(reader, line, "timestamp_us", 1, &request->at_us)) {
         return false;
     }
-    request->at_us = whole(line, "timestamp_us");
     request->session = gv_siphash(name_secret, gv_slice_text(session == NULL ? "" : session));
     request->prompt_tokens = json_string_length(prompt) / 4 + 1;
     request->output_tokens =
@@ -211,7 +289,7 @@ static bool read_line(struct reader *reader, const json_t *line)
     bool good = false;
     switch (trace->format) {
     case TRACE_AUTO:
-        break;
+        return refuse(reader, "it has none of \"hash_ids\", \"h\" and \"prompt\"");
     case TRACE_CONVERSATION:
         trace->block_tokens = CONVERSATION_BLOCK;
         good = read_conversation(reader, line, request);
@@ -222,7 +300,7 @@ static bool read_line(struct reader *reader, const json_t *line)
         break;
     case TRACE_TEXT:
         trace->block_tokens = AGENTIC_BLOCK;
-        good = read_text(line, request);
+        good = read_text(reader, line, request);
         break;
     }
     uint32_t most = reader->options->prompt_max;
@@ -238,6 +316,19 @@ static int by_number(const void *a, const void *b)
     uint64_t x = *(const uint64_t *)a;
     uint64_t y = *(const uint64_t *)b;
     return x < y ? -1 : x > y;
+}
+
+/* Finer times are kept, since spreading them would swap the turns of a conversation. */
+static bool has_coarse_times(const struct trace *trace)
+{
+    for (size_t i = 1; i < trace->request_count; i++) {
+        uint64_t a = trace->requests[i - 1].at_us;
+        uint64_t b = trace->requests[i].at_us;
+        if (a != b && (a < b ? b - a : a - b) < CONVERSATION_STEP_US / 2) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Spread the requests of each step over it, in their order. */
@@ -310,14 +401,23 @@ static bool read_lines(struct reader *reader, FILE *file)
     while (good && reader->trace->request_count < reader->options->request_max &&
            (length = getline(&text, &capacity, file)) > 0) {
         number += 1;
-        json_t *line = json_loadb(text, (size_t)length, 0, NULL);
-        good = line != NULL && read_line(reader, line);
+        size_t start = number == 1 && strncmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* a BOM */
+        if (start + strspn(text + start, " \t\r\n") == (size_t)length) {
+            continue;
+        }
+        json_error_t error;
+        json_t *line = json_loadb(text + start, (size_t)length - start, 0, &error);
+        good = line != NULL ? read_line(reader, line)
+               : json_error_code(&error) == json_error_numeric_overflow
+                   ? refuse(reader, "a number has more than 63 bits; write such ids as texts")
+                   : refuse(reader, "each line must be one JSON object");
         json_decref(line);
     }
     free(text);
     if (!good) {
-        (void)fprintf(stderr, "replay: %s:%zu: not a line of a known trace\n",
-                      reader->options->trace_file, number);
+        (void)fprintf(stderr, "replay: %s:%zu: not a line of a known trace: %s\n",
+                      reader->options->trace_file, number,
+                      reader->problem[0] != '\0' ? reader->problem : "out of memory");
     }
     return good;
 }
@@ -338,7 +438,7 @@ bool trace_read(struct trace *trace, const struct options *options)
         (void)fprintf(stderr, "replay: %s: no requests\n", options->trace_file);
         good = false;
     }
-    if (good && trace->format == TRACE_CONVERSATION) {
+    if (good && trace->format == TRACE_CONVERSATION && has_coarse_times(trace)) {
         good = jitter(&reader);
     }
     if (good) {
