@@ -236,6 +236,9 @@ bool gv_compat_is_start(const char *word);
 /** Is it a first argument that would start engines, too, as in "smg serve"? */
 bool gv_compat_starts_engines(const char *word);
 
+/** Read a time as an option in seconds does: "30", "500ms", "5m". false: it is none. */
+bool gv_config_read_seconds(const char *text, double *seconds);
+
 /** Is `word`, the value of the option `flag`, "off"? Any other but "on" is an error. */
 bool gv_config_is_off(struct gv_loading *loading, const char *flag, const char *word);
 

@@ -6,6 +6,7 @@
  * error has file, line and column; nothing is ignored silently.
  */
 #include "config/config_internal.h"
+#include "config/yaml_cause.h"
 #include "grapevine/base/text.h"
 #include "grapevine/config/variable.h"
 #include <stdio.h>
@@ -41,51 +42,6 @@ static void report_error(struct reading *reading, yaml_mark_t mark, const char *
     gv_config_error(reading->loading, "%s: %s", where, what);
 }
 
-/* libyaml cannot name these, because a reader does not see them either. */
-static const struct {
-    const char *text;
-    const char *cause;
-    bool is_blank; /* it looks like a space or like nothing, but YAML takes it for text */
-} causes[] = {
-    {"\t", "the line has a tab, and YAML requires spaces", false},
-    {"\xc2\xa0", "the line has a no-break space, and YAML requires a plain one", true},
-    {"\xe2\x80\xaf", "the line has a narrow no-break space, and YAML requires a plain one", true},
-    {"\xe3\x80\x80", "the line has an ideographic space, and YAML requires a plain one", true},
-    {"\xef\xbc\x9a", "the line has a full-width colon, and YAML requires ': '", false},
-    {"\xe2\x80\x8b", "the line has an invisible character (U+200B); remove it", true},
-    {"\xef\xbb\xbf", "the line has an invisible character (U+FEFF); remove it", true},
-    {"```", "remove the lines with ``` around the configuration", false}};
-
-/* The file from `mark` to the end of that line. libyaml counts columns in characters. */
-static struct gv_slice text_at(const struct reading *reading, yaml_mark_t mark)
-{
-    struct gv_slice rest = reading->text;
-    for (size_t i = 0; i < mark.line && rest.len > 0; i++) {
-        (void)gv_text_take_line(&rest);
-    }
-    struct gv_slice line = gv_text_take_line(&rest);
-    for (size_t i = 0; i < mark.column && line.len > 0; i++) {
-        size_t len = gv_text_character(line.data, line.len);
-        line = gv_slice_of(line.data + len, line.len - len);
-    }
-    return line;
-}
-
-/* Why YAML cannot read what begins at `mark`, or NULL. */
-static const char *likely_cause(const struct reading *reading, yaml_mark_t mark)
-{
-    struct gv_slice line = text_at(reading, (yaml_mark_t){.line = mark.line});
-    for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
-        if (gv_slice_find(line, gv_slice_text(causes[i].text)) != NULL) {
-            return causes[i].cause;
-        }
-    }
-    struct gv_slice value = text_at(reading, mark);
-    return value.len > 0 && strchr("*&!@%`", value.data[0]) != NULL
-               ? "YAML requires quotes around a value that begins with *, &, !, @, % or `"
-               : NULL;
-}
-
 static void report_cause(struct reading *reading, yaml_mark_t mark, const char *what,
                          const char *cause)
 {
@@ -98,37 +54,28 @@ static void report_cause(struct reading *reading, yaml_mark_t mark, const char *
 /* Report that the file is no YAML, or not of the form that is wanted. */
 static void report_form(struct reading *reading, yaml_mark_t mark, const char *what)
 {
-    report_cause(reading, mark, what, likely_cause(reading, mark));
+    report_cause(reading, mark, what, gv_yaml_cause_at(reading->text, mark));
 }
 
-/* libyaml often notices a problem only in the next line. Its context is where the cause begins. */
 static void report_problem(struct reading *reading)
 {
     const yaml_parser_t *parser = &reading->parser;
-    const char *problem = parser->problem != NULL ? parser->problem : "cannot be read";
-    const char *cause =
-        parser->context != NULL ? likely_cause(reading, parser->context_mark) : NULL;
-    if (cause != NULL) {
-        report_cause(reading, parser->context_mark, problem, cause);
-    } else {
-        report_form(reading, parser->problem_mark, problem);
-    }
+    yaml_mark_t mark;
+    const char *cause = gv_yaml_cause_of_problem(reading->text, parser, &mark);
+    report_cause(reading, mark, parser->problem != NULL ? parser->problem : "cannot be read",
+                 cause);
 }
 
 /* Such a blank becomes part of the key or value, and a message that quotes it looks right. One
  * warning is enough for a file that was pasted from a web page. */
 static void warn_of_odd_blank(struct reading *reading, struct gv_slice text)
 {
-    for (size_t i = 0; !reading->has_odd_blank && i < sizeof causes / sizeof causes[0]; i++) {
-        size_t len = strlen(causes[i].text);
-        if (causes[i].is_blank && text.len >= len &&
-            (memcmp(text.data, causes[i].text, len) == 0 ||
-             memcmp(text.data + text.len - len, causes[i].text, len) == 0)) {
-            char where[PLACE_BYTES];
-            place(reading, reading->event.start_mark, where);
-            gv_config_notice(reading->loading, "WARNING: %s: %s", where, causes[i].cause);
-            reading->has_odd_blank = true;
-        }
+    const char *cause = gv_yaml_cause_in_scalar(text);
+    if (cause != NULL && !reading->has_odd_blank) {
+        char where[PLACE_BYTES];
+        place(reading, reading->event.start_mark, where);
+        gv_config_notice(reading->loading, "WARNING: %s: %s", where, cause);
+        reading->has_odd_blank = true;
     }
 }
 
@@ -261,8 +208,13 @@ static bool read_value(struct reading *reading, const struct gv_option *option)
         return read_items(reading, option);
     }
     if (reading->event.type != YAML_SCALAR_EVENT) {
-        report_error(reading, reading->event.start_mark,
-                     "a plain value is expected here, not a mapping");
+        report_error(
+            reading, reading->event.start_mark,
+            option->type == GV_OPTION_LIST ? "a list is expected here, not a mapping; write items "
+                                             "with names as [NAME=VALUE, NAME=VALUE]"
+            : is_list(option)
+                ? "a list is expected here, not a mapping; write its items as on the command line"
+                : "a plain value is expected here, not a mapping");
         return false;
     }
     char named[NAMED_BYTES];

@@ -1,6 +1,7 @@
 /* limit_file.c - see limit_file.h. docs/serve/rate-limits.md has an example of the file. */
 #include "config/limit_file.h"
 
+#include "config/yaml_cause.h"
 #include "grapevine/base/map.h"
 #include "grapevine/config/text_file.h"
 #include <stdarg.h>
@@ -17,6 +18,7 @@
 struct reading {
     struct gv_loading *loading;
     struct gv_buf *rules;
+    struct gv_slice text; /* borrowed; the whole file */
     yaml_document_t document;
     bool has_default; /* an earlier document had the default_policy */
 };
@@ -82,7 +84,9 @@ static const char *place_of(const struct reading *reading, yaml_mark_t mark,
 static bool fail(struct reading *reading, yaml_mark_t where, const char *what, const char *more)
 {
     char place[WARNING_BYTES];
-    gv_config_error(reading->loading, "%s: %s%s", place_of(reading, where, place), what, more);
+    const char *cause = gv_yaml_cause_at(reading->text, where);
+    gv_config_error(reading->loading, "%s: %s%s%s%s", place_of(reading, where, place), what, more,
+                    cause != NULL ? "; " : "", cause != NULL ? cause : "");
     return false;
 }
 
@@ -271,7 +275,10 @@ static bool read_documents(struct reading *reading, yaml_parser_t *parser)
 {
     for (bool has_more = true; has_more;) {
         if (!yaml_parser_load(parser, &reading->document)) {
-            return fail(reading, parser->problem_mark, "not valid YAML: ",
+            yaml_mark_t mark;
+            (void)gv_yaml_cause_of_problem(reading->text, parser,
+                                           &mark); /* fail() finds it again */
+            return fail(reading, mark, "not valid YAML: ",
                         parser->problem != NULL ? parser->problem : "no memory");
         }
         has_more =
@@ -298,7 +305,7 @@ static bool is_shallow(struct gv_slice text)
 
 void gv_limit_file_parse(struct gv_loading *loading, struct gv_slice text, struct gv_buf *rules)
 {
-    struct reading reading = {.loading = loading, .rules = rules};
+    struct reading reading = {.loading = loading, .rules = rules, .text = text};
     yaml_parser_t parser;
     if (!is_shallow(text)) {
         (void)fail(&reading, (yaml_mark_t){0}, "too many brackets are open at once", "");

@@ -74,10 +74,16 @@ static bool read_class(const char *text, struct gv_tenant_terms *terms, bool *wa
     return terms->max_class < GV_PRIORITY_COUNT;
 }
 
+static bool read_time(const char *text, double most_s, double *seconds)
+{
+    return gv_tenant_number_parse(text, most_s, seconds) ||
+           (gv_config_read_seconds(text, seconds) && *seconds > 0 && *seconds <= most_s);
+}
+
 static bool read_wait(const char *text, struct gv_tenant_terms *terms, bool *was_given)
 {
     double seconds = 0;
-    bool is_read = gv_tenant_number_parse(text, GV_TERMS_WAIT_MAX_S, &seconds);
+    bool is_read = read_time(text, GV_TERMS_WAIT_MAX_S, &seconds);
     *was_given = terms->max_wait_ms > 0;
     terms->max_wait_ms = is_read ? (uint64_t)ceil(seconds * 1000) : 0;
     return is_read;
@@ -86,7 +92,7 @@ static bool read_wait(const char *text, struct gv_tenant_terms *terms, bool *was
 static bool read_target(const char *text, struct gv_tenant_terms *terms, bool *was_given)
 {
     double seconds = 0;
-    bool is_read = gv_tenant_number_parse(text, GV_TTFT_TARGET_MAX_MS / 1000.0, &seconds);
+    bool is_read = read_time(text, GV_TTFT_TARGET_MAX_MS / 1000.0, &seconds);
     *was_given = terms->ttft_target_ms > 0;
     terms->ttft_target_ms = is_read ? (uint32_t)fmax(round(seconds * 1000), 1) : 0;
     return is_read;
@@ -163,9 +169,9 @@ static void check_tenants(struct gv_loading *loading)
         {"--tenant-max-class", &config->tenant_max_classes, read_class,
          "NAME=CLASS with the class " CLASSES},
         {"--tenant-max-wait-secs", &config->tenant_max_waits, read_wait,
-         "NAME=SECONDS with a time above 0 and up to a week"},
+         "NAME=SECONDS with a time above 0 and up to a week, such as chat=30 or chat=5m"},
         {"--tenant-ttft-target-secs", &config->tenant_ttft_targets, read_target,
-         "NAME=SECONDS with a time above 0 and up to an hour"},
+         "NAME=SECONDS with a time above 0 and up to an hour, such as chat=2 or chat=500ms"},
     };
     const struct column *end = columns + sizeof columns / sizeof columns[0];
     size_t count = 0;

@@ -7,6 +7,7 @@
 #include "grapevine/base/addr.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/base/switch.h"
 #include "grapevine/config/key_file.h"
 #include "grapevine/config/reload.h"
 #include "grapevine/config/variable.h"
@@ -79,6 +80,11 @@ static bool read_number(const char *text, const struct unit *units, double *numb
         }
     }
     return false;
+}
+
+bool gv_config_read_seconds(const char *text, double *seconds)
+{
+    return read_number(text, second_units, seconds);
 }
 
 static bool is_whole(double number)
@@ -425,6 +431,11 @@ static void set_value(struct gv_loading *loading, const struct gv_option *option
 {
     if (origin != GV_ORIGIN_DEFAULT && gv_config_reject_blank(loading, option, value, named)) {
         return;
+    }
+    if (option->has_off && gv_switch_is_off(gv_slice_text(value))) {
+        value = "off";
+    } else if (option->on_text != NULL && gv_switch_is_on(gv_slice_text(value))) {
+        value = option->on_text;
     }
     char path[PATH_MAX];
     if (option->type != GV_OPTION_LIST &&

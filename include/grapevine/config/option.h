@@ -85,6 +85,8 @@ struct gv_option {
     bool is_secret;           /* never printed */
     bool is_guard;            /* restricts access without being secret: client CAs */
     bool is_word;             /* one of a few words; letter case is ignored */
+    bool has_off;             /* TEXT: it may be "off", in any spelling of base/switch.h */
+    const char *on_text;      /* TEXT: what "on" means in any spelling; NULL: it is no value */
     size_t offset;            /* of its field in struct gv_config */
     const char *default_text; /* the default, written as a user would; "": none */
     double least, most;       /* the range, inclusive, in the unit of the option */

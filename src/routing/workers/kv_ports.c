@@ -2,6 +2,7 @@
 #include "grapevine/routing/workers/kv_ports.h"
 
 #include "grapevine/base/addr.h"
+#include "grapevine/base/switch.h"
 #include "grapevine/routing/workers/labels.h"
 
 #include <string.h>
@@ -11,7 +12,7 @@ bool gv_kv_ports_parse(struct gv_slice text, struct gv_kv_ports *ports)
     const uint8_t *slash = text.len > 0 ? memchr(text.data, '/', text.len) : NULL;
     size_t len = slash != NULL ? (size_t)(slash - text.data) : text.len;
     struct gv_kv_ports parsed = {.events = 0};
-    if (gv_slice_is(text, "off")) {
+    if (gv_switch_is_off(text)) {
         *ports = parsed;
         return true;
     }
@@ -31,7 +32,7 @@ bool gv_kv_ports_of(const struct gv_worker *worker, struct gv_kv_ports *ports)
 
 bool gv_kv_pulls_parse(struct gv_slice text, uint16_t *port)
 {
-    if (gv_slice_is(text, "off")) {
+    if (gv_switch_is_off(text)) {
         *port = 0;
         return true;
     }

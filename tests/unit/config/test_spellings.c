@@ -5,6 +5,7 @@
 #include "grapevine/base/prng.h"
 #include "grapevine/config/model_option.h"
 #include "grapevine/config/tenant_models.h"
+#include "grapevine/config/terms.h"
 #include "grapevine/routing/workers/providers.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -219,7 +220,112 @@ static void a_fault_of_yaml_is_named_with_its_line(void)
     }
 }
 
-GV_SUITE("config/spellings", GV_CASE(a_tenants_list_is_understood_in_every_spelling),
+static const char *text_in(const struct run *run, const struct gv_option *option)
+{
+    return *(const char *const *)(const void *)((const char *)&run->config + option->offset);
+}
+
+/* Give `value` by a flag, a variable, or as a scalar of the file. */
+static void load_scalar(struct run *run, uint64_t source, const struct gv_option *option,
+                        const char *value)
+{
+    char name[GV_OPTION_NAME_BYTES];
+    char text[TEXT_BYTES];
+    if (source < 2) {
+        (void)snprintf(text, sizeof text, "--%s", option->name);
+        load_value(run, source, text, value);
+    } else {
+        gv_option_key(option, name);
+        (void)snprintf(text, sizeof text, "%s: %s\n", name, value);
+        load_file(run, text);
+    }
+}
+
+/* Helm writes "off" and "on" back as booleans. */
+static void an_option_that_can_be_off_takes_every_word_for_that(void)
+{
+    static const char *const words[][2] = {
+        {"off", "on"}, {"false", "true"}, {"No", "Yes"}, {"OFF", "True"}};
+    size_t count;
+    size_t tried = 0;
+    const struct gv_option *table = gv_option_table(&count);
+    for (const struct gv_option *option = table; option < table + count; option++) {
+        bool names_off =
+            strstr(option->help, "'off'") != NULL || strcmp(option->default_text, "off") == 0;
+        if (option->type == GV_OPTION_TEXT && names_off) {
+            CU_ASSERT_TRUE(option->has_off);
+        }
+        for (size_t i = 0; option->has_off && i < 3 * COUNT(words); i++, tried++) {
+            struct run run;
+            load_scalar(&run, i % 3, option, words[i / 3][0]);
+            CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+            CU_ASSERT_STRING_EQUAL(text_in(&run, option), "off");
+            done(&run);
+            load_scalar(&run, i % 3, option, words[i / 3][1]);
+            CU_ASSERT_EQUAL_FATAL((run.outcome == GV_CONFIG_RUN), (option->on_text != NULL));
+            if (option->on_text != NULL) {
+                CU_ASSERT_STRING_EQUAL(text_in(&run, option), option->on_text);
+            } else {
+                CU_ASSERT_TRUE(has_message(&run, "off")); /* it lists the values */
+            }
+            done(&run);
+        }
+    }
+    GV_ASSERT_THAT(tried, >=, 8 * 3 * COUNT(words));
+    refuses(FLAGS("--hold-tool-calls", "maybe"), "neither on nor off");
+}
+
+static void a_tenants_time_takes_the_units_of_other_times(void)
+{
+    static const struct {
+        const char *item;
+        uint32_t ms;
+    } rows[] = {{"chat=2", 2000},
+                {"chat=500ms", 500},
+                {"chat=30s", 30000},
+                {"chat=5m", 300000},
+                {"chat=1h", 3600000}};
+    for (size_t i = 0; i < 3 * COUNT(rows); i++) {
+        struct run run;
+        load_value(&run, i % 3, "--tenant-ttft-target-secs", rows[i / 3].item);
+        CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT_EQUAL(run.config.tenant_terms[0].ttft_target_ms, rows[i / 3].ms);
+        done(&run);
+        load_value(&run, i % 3, "--tenant-max-wait-secs", rows[i / 3].item);
+        CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT_EQUAL(run.config.tenant_terms[0].max_wait_ms, rows[i / 3].ms);
+        done(&run);
+    }
+    refuses(FLAGS(PROVIDER, "--tenant-ttft-target-secs", "chat=61m"),
+            "such as chat=2 or chat=500ms");
+    refuses(FLAGS(PROVIDER, "--tenant-ttft-target-secs", "chat=0s"), "above 0");
+    refuses(FLAGS(PROVIDER, "--config", write_file("tenant_ttft_target_secs:\n  chat: 2\n")),
+            "write items with names as [NAME=VALUE");
+    (void)unlink(path);
+}
+
+static void the_limits_file_names_what_only_looks_like_a_space(void)
+{
+    static const char *const rows[][2] = {
+        {"default_policy:\n\ttokens_per_minute: 5\n", ":2: not valid YAML"},
+        {"default_policy:\n\ttokens_per_minute: 5\n", "has a tab"},
+        {"default_policy:\n\xc2\xa0\xc2\xa0tokens_per_minute: 5\n", "no-break space"},
+        {"default_policy:\n  tokens_per_minute:\xc2\xa0"
+         "5\n",
+         "no-break space"},
+        {"default_policy:\n  tokens_per_minute: 5\n  requests_per_minute:\xc2\xa0"
+         "5\n",
+         "no-break space"}};
+    for (size_t i = 0; i < COUNT(rows); i++) {
+        refuses(FLAGS("--tenant-rate-limit-config", write_file(rows[i][0])), rows[i][1]);
+        (void)unlink(path);
+    }
+}
+
+GV_SUITE("config/spellings", GV_CASE(an_option_that_can_be_off_takes_every_word_for_that),
+         GV_CASE(a_tenants_time_takes_the_units_of_other_times),
+         GV_CASE(the_limits_file_names_what_only_looks_like_a_space),
+         GV_CASE(a_tenants_list_is_understood_in_every_spelling),
          GV_CASE(several_fallbacks_are_understood_in_every_spelling),
          GV_CASE(a_split_may_have_its_sides_in_one_item),
          GV_CASE(what_may_be_a_name_starts_with_a_warning),

@@ -85,6 +85,8 @@ static void stores_are_apart_by_name_model_and_pool(void)
     CU_ASSERT_EQUAL(join(5, GV_POOL_REGULAR, "m", ""), first + 4);
     CU_ASSERT_EQUAL(join(6, GV_POOL_DECODE, "m", "a"), 0);
     CU_ASSERT_EQUAL(join(1, GV_POOL_REGULAR, "m", "off"), 0);
+    CU_ASSERT_EQUAL(join(1, GV_POOL_REGULAR, "m", "OFF"), 0);
+    CU_ASSERT_EQUAL(join(1, GV_POOL_REGULAR, "m", "false"), 0);
     close_node(&node);
 }
 

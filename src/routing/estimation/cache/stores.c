@@ -1,4 +1,5 @@
 /* stores.c - see stores.h and store_table.h. */
+#include "grapevine/base/switch.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/workers/labels.h"
 #include "routing/estimation/load_table.h"
@@ -53,7 +54,7 @@ static enum gv_store_kind kind_of(struct gv_load_table *load, const struct gv_wo
     if (worker->pool == GV_POOL_DECODE || worker->provider != NULL) {
         return GV_STORE_NONE;
     }
-    if (name.len > 0 && !gv_slice_is(name, "off")) {
+    if (name.len > 0 && !gv_switch_is_off(name)) {
         return GV_STORE_NAMED;
     }
     if (gv_engine_cache_told(gv_load_cache(load, worker->index)).peer_port > 0) {
