@@ -238,9 +238,10 @@ static bool judge_end(struct gv_answer_reader *reader, struct gv_slice tail)
     if (tail.len > 0 && (!reader->is_known || role_of(reader, tail, &failure) != GV_ROLE_UNKNOWN)) {
         (void)judge_event(reader, tail);
     }
-    if (!reader->is_holding && reader->is_known && !reader->is_finished) {
+    bool is_empty = !reader->is_known && !reader->has_output;
+    if (!reader->is_holding && (reader->is_known || is_empty) && !reader->is_finished) {
         note_failure(reader, (struct gv_verdict){GV_VERDICT_STOPPED, 502});
-        reader->lacks_error = reader->form == GV_ANSWER_STREAM;
+        reader->lacks_error = reader->form == GV_ANSWER_STREAM || is_empty;
     } else if (!reader->is_holding) {
         note_output(reader);
     }

@@ -30,6 +30,7 @@ struct gv_http1 {
     struct gv_parser_limits limits; /* as configured when the connection began */
     bool has_begun;                 /* the head of a request has arrived */
     bool has_preface;               /* the client has begun with GV_PARSER_PREFACE */
+    bool is_unframed;               /* an incomplete response would end with the connection */
 };
 
 static struct gv_http1 *http1_of(struct gv_client *client)
@@ -75,6 +76,7 @@ static enum gv_err send_head(struct gv_client *client, const struct gv_client_re
 {
     struct gv_buf *out = &client->proxy->scratch;
     gv_buf_clear(out);
+    http1_of(client)->is_unframed = response->framing == GV_WRITER_UNTIL_CLOSE;
     enum gv_err err = append_head(client, response, out);
     if (err == GV_OK && response->framing == GV_WRITER_CHUNKED) {
         err = append_chunk(first, out);
@@ -96,6 +98,7 @@ static enum gv_err send_body(struct gv_client *client, uint64_t framing, struct 
 
 static enum gv_err send_end(struct gv_client *client, uint64_t framing)
 {
+    http1_of(client)->is_unframed = false;
     return framing == GV_WRITER_CHUNKED ? gv_stream_send(client->stream, gv_writer_last_chunk())
                                         : GV_OK;
 }
@@ -173,9 +176,14 @@ static void reset(struct gv_client *client)
     gv_stream_reset(client->stream);
 }
 
+/* An orderly close would tell the client that an unframed response is whole. */
 static void close_client(struct gv_client *client)
 {
-    gv_stream_close(client->stream);
+    if (http1_of(client)->is_unframed) {
+        gv_stream_reset(client->stream);
+    } else {
+        gv_stream_close(client->stream);
+    }
 }
 
 /* ---- requests ---- */

@@ -145,8 +145,10 @@ static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slic
     struct gv_buf *output = &request->migration.standby->output;
     struct gv_leg *leg = leg_of(request, i);
     const struct gv_answer_reader *reader = &leg->reader;
-    bool is_output = reader->has_output && !(reader->form == GV_ANSWER_STREAM &&
-                                             gv_answer_is_keep_alive(reader->api, bytes));
+    /* A leg whose error was accepted before the move still has its body to bring. */
+    bool is_output =
+        (reader->has_output || leg->has_head) &&
+        !(reader->form == GV_ANSWER_STREAM && gv_answer_is_keep_alive(reader->api, bytes));
     bool is_over = reader->is_holding || reader->has_last_event || reader->has_end;
     if (reader->is_holding && gv_leg_events_cause(leg) != GV_CAUSE_NONE) {
         on_broke(request, i, gv_leg_events_cause(leg));
