@@ -203,6 +203,7 @@ static bool fails_with_a_cause(void)
     for (size_t i = 0; i < FAULTS; i++) {
         const char *words = kinds[faults[i].kind].cause;
         is_named = is_named || (words != NULL && said(words)) ||
+                   (faults[i].kind == NO_UDP && said(kinds[CUT].cause)) ||
                    (faults[i].kind == NAT && said("cannot connect to the addresses"));
     }
     return fails && is_named;

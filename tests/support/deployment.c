@@ -169,6 +169,14 @@ void gv_deployment_chat(struct gv_deployment *cluster, size_t host, int seed, bo
     CU_ASSERT_EQUAL(status, 200);
 }
 
+/* The chosen worker need not have the prompt: another may have been measured as much faster. */
+static bool knows_holder(const struct gv_reply *reply)
+{
+    char whole[40];
+    (void)snprintf(whole, sizeof whole, "\"depth\":%ld,\"load\"", gv_reply_number(reply, "blocks"));
+    return gv_reply_number(reply, "blocks") > 0 && strstr(reply->body, whole) != NULL;
+}
+
 static bool agrees_on(struct gv_deployment *cluster, int seed)
 {
     char prompt[PROMPT_BYTES];
@@ -184,8 +192,7 @@ static bool agrees_on(struct gv_deployment *cluster, int seed)
         struct gv_reply reply =
             gv_world_ask(&cluster->nodes[i], "/grapevine/v1/explain", NULL, prompt);
         gv_lan_leave(&cluster->lan);
-        holds = gv_reply_text(&reply, "worker", worker, sizeof worker) &&
-                gv_reply_number(&reply, "depth") > 0 &&
+        holds = gv_reply_text(&reply, "worker", worker, sizeof worker) && knows_holder(&reply) &&
                 (first[0] == '\0' || strcmp(worker, first) == 0);
         memcpy(first, worker, sizeof first);
     }
