@@ -126,14 +126,19 @@ int gv_text_compare_natural(const char *a, const char *b)
     return strcmp(a, b); /* they differ at most in leading zeros */
 }
 
-struct gv_slice gv_text_take_line(struct gv_slice *text)
+struct gv_slice gv_text_take_until(struct gv_slice *text, char separator)
 {
-    const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, '\n', text->len);
-    struct gv_slice line =
+    const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, separator, text->len);
+    struct gv_slice piece =
         gv_slice_of(text->data, end == NULL ? text->len : (size_t)(end - text->data));
     *text =
-        end == NULL ? gv_slice_of(text->data, 0) : gv_slice_of(end + 1, text->len - line.len - 1);
-    return line;
+        end == NULL ? gv_slice_of(text->data, 0) : gv_slice_of(end + 1, text->len - piece.len - 1);
+    return piece;
+}
+
+struct gv_slice gv_text_take_line(struct gv_slice *text)
+{
+    return gv_text_take_until(text, '\n');
 }
 
 size_t gv_text_escape(uint32_t code, char out[GV_TEXT_ESCAPE_BYTES])

@@ -81,6 +81,10 @@ int gv_text_compare(struct gv_slice a, struct gv_slice b);
 /** As strcmp(), but runs of digits count as numbers: node-2 comes before node-10. */
 int gv_text_compare_natural(const char *a, const char *b);
 
+/** Take the first piece off `text`, and return it without the `separator` that ends it. Without
+ * one, the piece is the whole text. */
+struct gv_slice gv_text_take_until(struct gv_slice *text, char separator);
+
 /** Take the first line off `text`, and return it without its '\n'. */
 struct gv_slice gv_text_take_line(struct gv_slice *text);
 

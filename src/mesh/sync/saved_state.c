@@ -42,22 +42,12 @@ struct gv_saved_state {
     uint64_t saved_at_ms;
 };
 
-static struct gv_slice take_word(struct gv_slice *line)
-{
-    const uint8_t *blank = memchr(line->data, ' ', line->len);
-    struct gv_slice word =
-        gv_slice_of(line->data, blank == NULL ? line->len : (size_t)(blank - line->data));
-    size_t taken = word.len + (blank != NULL);
-    *line = gv_slice_of(line->data + taken, line->len - taken);
-    return word;
-}
-
 static bool read_member(struct gv_slice line, struct gv_gossip_seed *member)
 {
     *member = (struct gv_gossip_seed){.source = GV_SEED_REMEMBERED};
-    struct gv_slice addr = take_word(&line);
-    struct gv_slice name = take_word(&line);
-    struct gv_slice key = take_word(&line);
+    struct gv_slice addr = gv_text_take_until(&line, ' ');
+    struct gv_slice name = gv_text_take_until(&line, ' ');
+    struct gv_slice key = gv_text_take_until(&line, ' ');
     if (!gv_slice_equal(name, gv_slice_text("-"))) {
         (void)gv_slice_copy_text(name, member->node, sizeof member->node);
     }
@@ -70,7 +60,7 @@ static bool read_member(struct gv_slice line, struct gv_gossip_seed *member)
 
 static void read_line(struct gv_saved_state *state, struct gv_slice line)
 {
-    struct gv_slice word = take_word(&line);
+    struct gv_slice word = gv_text_take_until(&line, ' ');
     if (gv_slice_equal(word, gv_slice_text("incarnation"))) {
         (void)gv_slice_to_u64(line, &state->incarnation);
     } else if (gv_slice_equal(word, gv_slice_text("seeds"))) {
