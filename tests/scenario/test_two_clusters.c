@@ -5,6 +5,8 @@
  */
 #include "cluster.h"
 
+#include "grapevine/gossip/worker_lists.h"
+
 #include <stdlib.h>
 
 #ifdef GV_SANITIZED
@@ -108,11 +110,32 @@ static void stop_pod(struct pod *pod)
 }
 
 /* Each cluster has its own worker: 0 or 2. */
+static struct gv_slice worker_of(uint32_t cluster)
+{
+    return gv_slice_text(world_worker_url(2 * cluster));
+}
+
+static bool has_worker(const struct pod *pod, uint32_t cluster)
+{
+    return gv_gossip_find_worker(world->nodes[pod->slot].engine, worker_of(cluster)) != NULL;
+}
+
+static void write_worker(uint32_t cluster, const struct pod *pod)
+{
+    Mesh__Worker worker = MESH__WORKER__INIT;
+    struct gv_shared_record record = {
+        .kind = GV_KIND_WORKER, .key = worker_of(cluster), .worker = &worker};
+    CU_ASSERT_EQUAL(
+        gv_gossip_put_shared(world->nodes[pod->slot].engine, &record, world_now(world, pod->slot)),
+        GV_OK);
+    world_settle(world, pod->slot);
+}
+
 static bool is_apart(uint32_t cluster, const struct pod *pod)
 {
     struct gv_member members[2 * PODS];
     uint32_t count = gv_gossip_members(world->nodes[pod->slot].engine, members, 2 * PODS);
-    bool holds = true;
+    bool holds = !has_worker(pod, 1 - cluster);
     for (uint32_t i = 0; i < count; i++) {
         holds = holds && (members[i].identity[0] - 1U) % 2 == cluster;
     }
@@ -128,6 +151,7 @@ static bool is_whole(uint32_t cluster)
     for (uint32_t i = 0; i < PODS; i++) {
         const struct pod *pod = &pods[cluster][i];
         holds = holds && is_apart(cluster, pod) && world_is_up(world, pod->slot) &&
+                has_worker(pod, cluster) &&
                 gv_gossip_active(world->nodes[pod->slot].engine) == PODS &&
                 digests_agree(world, pod->slot, pods[cluster][0].slot);
     }
@@ -162,6 +186,9 @@ static bool pass_second(void)
         GV_ASSERT_THAT_FATAL(world_is_up(world, pod->slot), ==, true);
         resolve(i % 2, pod, draw(draw(2) == 0 ? 2 : STALE_S));
         (void)world_publish(world, pod->slot, 2 * (i % 2), 2);
+        if (i / 2 == second % PODS) {
+            write_worker(i % 2, pod);
+        }
         holds = holds && is_apart(i % 2, pod);
     }
     return holds;
