@@ -504,6 +504,20 @@ static bool check_record(struct gv_gossip *gossip, struct gv_peer *peer, struct 
     return true;
 }
 
+/* A member that is gone may return with a lower incarnation: if its clock was far ahead, or if it
+ * has lost its key and its last incarnation with its disk. */
+static bool begins_anew(const struct gv_gossip *gossip, const struct gv_peer *peer,
+                        const struct gv_member *record)
+{
+    if (peer->member.status < GV_MEMBER_DEAD) {
+        return false;
+    }
+    return !gv_members_is_incarnation_sane(gossip, peer->member.incarnation) ||
+           (record->status == GV_MEMBER_ALIVE &&
+            !gv_member_auth_has_same_key(gossip, peer, record) &&
+            gv_member_auth_may_take_over(gossip, peer, NULL));
+}
+
 /* A member that is unknown here. */
 static void merge_new(struct gv_gossip *gossip, const struct gv_member *record, const char *accuser)
 {
@@ -535,9 +549,7 @@ void gv_members_merge(struct gv_gossip *gossip, const Mesh__Member *message)
     struct gv_peer *peer = gv_members_find(gossip, record.name);
     if (peer == NULL) {
         merge_new(gossip, &record, message->accuser);
-    } else if (gv_member_supersedes(&record, &peer->member) ||
-               (peer->member.status >= GV_MEMBER_DEAD &&
-                !gv_members_is_incarnation_sane(gossip, peer->member.incarnation))) {
+    } else if (gv_member_supersedes(&record, &peer->member) || begins_anew(gossip, peer, &record)) {
         if (check_record(gossip, peer, &record)) {
             adopt_record(gossip, peer, &record, message->accuser);
         }

@@ -335,7 +335,56 @@ static void a_state_request_is_answered_with_every_field_of_the_load(void)
     end();
 }
 
-GV_SUITE("gossip/claims", GV_CASE(a_state_request_is_answered_with_every_field_of_the_load),
+/* The peer of session 1 sends a record of "m". Returns the boot id that "m" has then. */
+static uint64_t tell_of_m(uint64_t boot_id, uint64_t incarnation, enum gv_member_status status,
+                          uint8_t key)
+{
+    struct gv_member member = {
+        .name = "m", .boot_id = boot_id, .incarnation = incarnation, .status = status};
+    send_member(1, &member, key);
+    drain();
+    return gv_peer_record(here, "m").boot_id;
+}
+
+/* The incarnation was accepted while the clock of this node was ahead as well. */
+static void a_sane_record_replaces_a_dead_member_whose_incarnation_is_far_ahead(void)
+{
+    for (uint64_t beyond_ms = 0; beyond_ms <= 1; beyond_ms++) {
+        uint64_t ahead = WALL_MS + GV_INCARNATION_AHEAD_MAX_MS + beyond_ms;
+        begin();
+        now.wall_ms += 1;
+        connect_peer("teller", 2, 20, 1);
+        CU_ASSERT_EQUAL(tell_of_m(30, ahead, GV_MEMBER_ALIVE, 3), 30);
+        now.wall_ms -= 1;
+        CU_ASSERT_EQUAL(tell_of_m(31, WALL_MS, GV_MEMBER_ALIVE, 3), 30);
+        now.wall_ms += 1;
+        CU_ASSERT_EQUAL(tell_of_m(30, ahead, GV_MEMBER_DEAD, 3), 30);
+        now.wall_ms -= 1;
+        CU_ASSERT_EQUAL(tell_of_m(31, WALL_MS, GV_MEMBER_ALIVE, 3), 30 + beyond_ms);
+        CU_ASSERT_EQUAL(gv_gossip_active(here), 2 + beyond_ms);
+        end();
+    }
+}
+
+static void a_new_key_with_a_lower_incarnation_gets_the_name_of_a_dead_member(void)
+{
+    begin();
+    connect_peer("teller", 2, 20, 1);
+    CU_ASSERT_EQUAL(tell_of_m(30, WALL_MS, GV_MEMBER_DEAD, 3), 30);
+    now.now_ms += 999;
+    CU_ASSERT_EQUAL(tell_of_m(31, WALL_MS - 1, GV_MEMBER_ALIVE, 4), 30);
+    now.now_ms += 1;
+    CU_ASSERT_EQUAL(tell_of_m(31, WALL_MS - 1, GV_MEMBER_ALIVE, 3), 30);
+    CU_ASSERT_EQUAL(tell_of_m(31, WALL_MS - 1, GV_MEMBER_DEAD, 4), 30);
+    CU_ASSERT_EQUAL(tell_of_m(31, WALL_MS - 1, GV_MEMBER_ALIVE, 4), 31);
+    CU_ASSERT_EQUAL(gv_gossip_counters(here)->forged, 0);
+    end();
+}
+
+GV_SUITE("gossip/claims",
+         GV_CASE(a_sane_record_replaces_a_dead_member_whose_incarnation_is_far_ahead),
+         GV_CASE(a_new_key_with_a_lower_incarnation_gets_the_name_of_a_dead_member),
+         GV_CASE(a_state_request_is_answered_with_every_field_of_the_load),
 
          GV_CASE(a_full_table_of_workers_fits_into_the_queue_of_a_new_session),
          GV_CASE(a_position_with_a_stamp_far_ahead_is_clamped_to_now),
