@@ -68,6 +68,7 @@ static void on_session_closed(struct gv_gossip *gossip, struct gv_peer_session *
 {
     gv_snapshot_session_closed(gossip, session);
     gv_spanning_tree_session_closed(gossip, session);
+    gv_detours_session_closed(gossip, session);
 }
 
 static void on_disconnected(struct gv_gossip *gossip, struct gv_peer *peer)
@@ -86,6 +87,11 @@ static void on_clock_jumped(struct gv_gossip *gossip, int64_t jump_ms)
     }
 }
 
+static bool is_watched_by_others(const struct gv_gossip *gossip, const struct gv_peer *peer)
+{
+    return gv_detours_reaches(peer) || gv_neighbours_is_out_of_reach(gossip, peer);
+}
+
 static const struct gv_membership_events membership_events = {
     .on_members_changed = gv_neighbours_invalidate,
     .on_alive = on_alive,
@@ -95,7 +101,8 @@ static const struct gv_membership_events membership_events = {
     .on_refuted = on_refuted,
     .on_adopted = gv_detours_forward_member,
     .on_name_held = gv_anti_entropy_wait_for_name,
-    .is_watched_by_others = gv_detours_reaches,
+    .is_watched_by_others = is_watched_by_others,
+    .find_neighbour = gv_neighbours_find_of,
     .on_session_opened = on_session_opened,
     .on_session_closed = on_session_closed,
     .on_disconnected = on_disconnected,
@@ -487,6 +494,7 @@ void gv_gossip_packet(struct gv_gossip *gossip, const struct gv_addr *from, cons
     gossip->counters.packets_unknown += peer == NULL;
     if (peer != NULL && !gossip->stopped) {
         gv_link_checks_on_packet(gossip, peer, NULL, packet);
+        gv_neighbours_note_datagram(gossip);
         gv_detector_on_packet(gossip, peer, NULL, packet);
         end(gossip);
     }

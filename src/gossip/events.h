@@ -33,7 +33,11 @@ struct gv_membership_events {
     /** The cluster has another start of a node under this node's name. */
     void (*on_name_held)(struct gv_gossip *gossip);
     /** A probe of the member has failed. Is that to be expected, and do others reach it? */
-    bool (*is_watched_by_others)(const struct gv_peer *peer);
+    bool (*is_watched_by_others)(const struct gv_gossip *gossip, const struct gv_peer *peer);
+    /** A member that should have a session with `target`, another for each `number`. NULL: all
+     * have. */
+    struct gv_peer *(*find_neighbour)(const struct gv_gossip *gossip, const struct gv_peer *target,
+                                      uint32_t number);
 
     void (*on_session_opened)(struct gv_gossip *gossip, struct gv_peer_session *session);
     /** The session is out of the table, and about to be freed. */

@@ -77,6 +77,7 @@
 #define GV_FEED_QUEUE_BYTES        (512 * 1024) /* ranges and chunks wait while more is queued */
 #define GV_SILENT_SESSION_MS       30000 /* without a message; one of 256 KiB may take as long */
 #define GV_STUCK_SESSION_MS        4000  /* the same, when the node still sends datagrams */
+#define GV_DOUBTED_LINK_MS         15000 /* after a silent session, its link is a last resort */
 #define GV_SESSIONS_PER_MEMBER_MAX 4
 
 #endif

@@ -249,7 +249,10 @@ static void go_indirect(struct gv_gossip *gossip, struct gv_swim_probe *probe)
     uint32_t helpers = gossip->detector_options.helpers;
     helpers = helpers < HELPERS_MAX ? helpers : HELPERS_MAX;
     for (uint32_t i = 0; i < count && probe->nacks_wanted < helpers; i++) {
-        struct gv_peer *helper = gv_members_at(gossip, (start + i) % count);
+        /* If datagrams do not reach the target, only a helper with a session does. */
+        struct gv_peer *helper =
+            i < helpers ? gossip->events->find_neighbour(gossip, target, start + i) : NULL;
+        helper = helper != NULL ? helper : gv_members_at(gossip, (start + i) % count);
         if (can_help(gossip, helper, target)) {
             send_about(gossip, helper, MESH__PACKET_KIND__PING_REQ, probe->number, target);
             probe->nacks_wanted += 1;
@@ -266,7 +269,7 @@ static void on_probe_failed(struct gv_gossip *gossip, struct gv_swim_probe *prob
         return;
     }
     gossip->counters.probes_failed += 1;
-    if (gossip->events->is_watched_by_others(peer)) {
+    if (gossip->events->is_watched_by_others(gossip, peer)) {
         return;
     }
     bool heard_no_helper = probe->nacks_wanted > 0 && probe->nacks == 0;

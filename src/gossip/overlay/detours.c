@@ -2,12 +2,16 @@
  * detours.c - see detours.h.
  *
  * This is distance-vector routing. When a member is cut off altogether, the others take each other
- * for a detour, and count their hops up with every digest. So only a count that stands still shows
+ * for a detour, and count their hops up with every digest. So only a count that does not grow shows
  * that the member can be reached.
+ *
+ * A link that drops large packets opens a session at once, and stalls it soon after. So a new
+ * session proves nothing: after one has stalled, the link is only a last resort for a while.
  */
 #include "gossip/gossip_internal.h"
 
 #define STEADY_SURVEYS 3
+#define HOPS_MAX       (GV_DIRECT_MEMBERS_MAX * GV_DIRECT_MEMBERS_MAX)
 
 /* The index of `boot_id`; the count if it is not there. */
 static uint32_t find(const struct gv_boot_ids *list, uint64_t boot_id)
@@ -36,21 +40,59 @@ static void add_unheard(struct gv_unheard *unheard, uint64_t boot_id, uint32_t h
 
 /* ---- the node that does not hear ---- */
 
+void gv_detours_session_closed(struct gv_gossip *gossip, const struct gv_peer_session *session)
+{
+    struct gv_peer *peer = session->peer;
+    if (gv_sessions_is_silent(gossip, session) && peer->member.status <= GV_MEMBER_SUSPECT &&
+        session->boot_id == peer->member.boot_id) {
+        peer->detours.doubted_until_ms = gossip->now.now_ms + GV_DOUBTED_LINK_MS;
+    }
+}
+
+/* A peer that has not got our State sends neither digests nor operations, but other messages. */
+static bool hears(const struct gv_gossip *gossip, const struct gv_peer *peer)
+{
+    const struct gv_peer_session *session = peer->session;
+    uint64_t now_ms = gossip->now.now_ms;
+    bool lacks_digest = session != NULL && !session->detours.has_digest &&
+                        now_ms >= session->opened_at_ms + GV_STUCK_SESSION_MS;
+    return gv_sessions_hears(gossip, peer) && !lacks_digest &&
+           now_ms >= peer->detours.doubted_until_ms;
+}
+
+/* Requests and probes go the other way, so a link needs both directions. */
+bool gv_detours_has_link(const struct gv_gossip *gossip, const struct gv_peer *peer)
+{
+    if (peer->session == NULL) {
+        return peer == gossip->self;
+    }
+    const struct gv_boot_ids *theirs = &peer->session->detours.unheard.members;
+    return hears(gossip, peer) && find(theirs, gossip->self->member.boot_id) == theirs->count;
+}
+
+/* What a link that is in doubt counts as: more than any way over sound links has. */
+static uint32_t doubted_hops(const struct gv_gossip *gossip)
+{
+    return gv_members_counts(gossip).active;
+}
+
 /* Ask the nearest peer, and of equals the first by name. Returns the hops; 0: there is no way. */
 static uint32_t choose_detour(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     struct gv_peer_session *best = NULL;
-    uint32_t least = GV_DIRECT_MEMBERS_MAX;
+    uint64_t least = HOPS_MAX;
     for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
         struct gv_peer_session *session = gv_members_at(gossip, i)->session;
-        if (session == NULL || !session->detours.can_forward ||
+        if (session == NULL || session->peer == peer || !session->detours.can_forward ||
             gv_sessions_is_silent(gossip, session)) {
             continue;
         }
         const struct gv_unheard *theirs = &session->detours.unheard;
         uint32_t at = find(&theirs->members, peer->member.boot_id);
-        uint32_t hops = at == theirs->members.count ? 1 : theirs->hops[at];
-        if (hops != 0 && hops < least) {
+        uint64_t beyond = at == theirs->members.count ? 1 : theirs->hops[at];
+        uint64_t hops =
+            beyond + (gv_detours_has_link(gossip, session->peer) ? 1 : doubted_hops(gossip));
+        if (beyond != 0 && hops < least) {
             least = hops;
             best = session;
         }
@@ -60,26 +102,32 @@ static uint32_t choose_detour(struct gv_gossip *gossip, struct gv_peer *peer)
     }
     add(&best->detours.asked, peer->member.boot_id);
     peer->detours.expected_until_ms = gossip->now.now_ms + GV_SILENT_SESSION_MS;
-    return least + 1;
+    return (uint32_t)least;
 }
 
 static void survey_member(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     struct gv_detours_peer *state = &peer->detours;
-    bool is_unheard = !gv_neighbours_is_relaying(gossip) &&
-                      peer->member.status <= GV_MEMBER_SUSPECT && !gv_sessions_hears(gossip, peer);
+    bool lacks_link = !gv_neighbours_is_relaying(gossip) &&
+                      peer->member.status <= GV_MEMBER_SUSPECT &&
+                      !gv_detours_has_link(gossip, peer);
     /* A member that is new, or whose session has just ended, is connected in a moment. */
-    bool is_missing = is_unheard && (state->was_unheard || peer->session != NULL);
+    bool is_missing = lacks_link && (state->lacked_link || peer->session != NULL);
     uint32_t hops = is_missing ? choose_detour(gossip, peer) : 0;
-    if (is_unheard) {
+    if (lacks_link && gv_sessions_hears(gossip, peer) &&
+        (hops == 0 || hops > doubted_hops(gossip))) {
+        hops = doubted_hops(gossip);
+    }
+    /* If each end repeated what the other says, the link would never be used again. */
+    if (lacks_link && !hears(gossip, peer)) {
         add_unheard(&gossip->detours.unheard, peer->member.boot_id, hops);
     }
     if (is_missing) {
         gossip->detours.floods_until_ms = gossip->now.now_ms + GV_SILENT_SESSION_MS;
     }
-    state->steady_count = hops == state->hops ? state->steady_count + 1 : 1;
+    state->steady_count = hops <= state->hops ? state->steady_count + 1 : 1;
     state->hops = hops;
-    state->was_unheard = is_unheard;
+    state->lacked_link = lacks_link;
 }
 
 void gv_detours_survey(struct gv_gossip *gossip)
@@ -107,6 +155,11 @@ void gv_detours_tell(struct gv_gossip *gossip, struct gv_peer_session *session,
 bool gv_detours_expects(const struct gv_gossip *gossip, const struct gv_peer *peer)
 {
     return gossip->now.now_ms < peer->detours.expected_until_ms;
+}
+
+bool gv_detours_is_sound(const struct gv_gossip *gossip, const struct gv_peer *peer)
+{
+    return peer->detours.hops != 0 && peer->detours.hops < doubted_hops(gossip);
 }
 
 bool gv_detours_reaches(const struct gv_peer *peer)
@@ -142,6 +195,7 @@ void gv_detours_on_digest(struct gv_gossip *gossip, struct gv_peer_session *sess
 {
     struct gv_detours_session *state = &session->detours;
     state->can_forward = (session->features & MESH__FEATURE__DETOURS) != 0 && digest->members == 0;
+    state->has_digest = true;
     state->unheard.members.count = 0;
     state->forwarded.count = 0;
     for (size_t i = 0; i < digest->n_unheard && i < digest->n_hops; i++) {
@@ -155,8 +209,6 @@ void gv_detours_on_digest(struct gv_gossip *gossip, struct gv_peer_session *sess
     }
     if (state->can_forward && digest->n_forward > 0) {
         gossip->detours.floods_until_ms = gossip->now.now_ms + GV_SILENT_SESSION_MS;
-        /* A node that has missed a member's return would never hear of it from that member. */
-        gv_dissemination_send_sums(gossip, session, false);
     }
     if (state->forwarded.count > 0) {
         announce(gossip, session);

@@ -33,9 +33,10 @@ struct gv_detours {
 
 struct gv_detours_peer {
     uint64_t expected_until_ms; /* others may forward its data until then */
+    uint64_t doubted_until_ms;  /* a session with it has stalled */
     uint32_t hops;              /* at the last survey; 0: there is no detour */
-    uint32_t steady_count;      /* surveys in a row that have found as many hops */
-    bool was_unheard;
+    uint32_t steady_count;      /* surveys in a row that have found no more hops */
+    bool lacked_link;
 };
 
 struct gv_detours_session {
@@ -43,6 +44,7 @@ struct gv_detours_session {
     struct gv_boot_ids asked;     /* what this node wants from its peer */
     struct gv_boot_ids forwarded; /* what its peer wants from this node */
     bool can_forward;             /* its peer takes part */
+    bool has_digest;
 };
 
 /** Choose a detour to each member that is not heard. To be called before each round of digests. */
@@ -55,8 +57,16 @@ void gv_detours_tell(struct gv_gossip *gossip, struct gv_peer_session *session,
 void gv_detours_on_digest(struct gv_gossip *gossip, struct gv_peer_session *session,
                           const Mesh__Digest *digest);
 
+void gv_detours_session_closed(struct gv_gossip *gossip, const struct gv_peer_session *session);
+
+/** Do this node and the member hear each other, over a link that has not stalled lately? */
+bool gv_detours_has_link(const struct gv_gossip *gossip, const struct gv_peer *peer);
+
 /** Has this node lately asked a peer for the data of this member? */
 bool gv_detours_expects(const struct gv_gossip *gossip, const struct gv_peer *peer);
+
+/** Is there a detour to this member of which no link has stalled lately? */
+bool gv_detours_is_sound(const struct gv_gossip *gossip, const struct gv_peer *peer);
 
 /** Does a detour lead to a node that hears this member? Then that node judges whether it lives. */
 bool gv_detours_reaches(const struct gv_peer *peer);

@@ -16,6 +16,7 @@
 #define UPDATE_MS        100   /* between two updates while members keep changing */
 #define FEW_MS           10000 /* few members for so long, before all of them are connected again */
 #define SURPLUS_MS       3000  /* before a session that nobody needs is closed */
+#define DEAF_MS          1000  /* without a datagram, although each probe should bring one */
 #define RETRIES_PER_GONE 4     /* nodes that try a member that is gone, in one interval */
 
 static uint64_t mix(uint64_t value)
@@ -61,6 +62,42 @@ static void mark_neighbours_on(struct gv_gossip *gossip, uint32_t ring)
         successor->neighbours.is_neighbour = true;
         predecessor->neighbours.is_neighbour = true;
     }
+}
+
+struct gv_peer *gv_neighbours_find_of(const struct gv_gossip *gossip, const struct gv_peer *peer,
+                                      uint32_t number)
+{
+    uint64_t own = position_on(peer, number % RINGS), least = UINT64_MAX;
+    struct gv_peer *successor = NULL;
+    for (uint32_t i = 0; gossip->neighbours.is_relaying && i < gv_members_count(gossip); i++) {
+        struct gv_peer *other = gv_members_at(gossip, i);
+        uint64_t distance = position_on(other, number % RINGS) - own;
+        if (other != peer && is_on_rings(gossip, other) && distance <= least) {
+            least = distance;
+            successor = other;
+        }
+    }
+    return successor;
+}
+
+void gv_neighbours_note_datagram(struct gv_gossip *gossip)
+{
+    gossip->neighbours.datagram_at_ms = gossip->now.now_ms;
+}
+
+/* A node that hears nobody at all is cut off, and must give all members up. */
+bool gv_neighbours_is_out_of_reach(const struct gv_gossip *gossip, const struct gv_peer *peer)
+{
+    if (!gossip->neighbours.is_relaying || peer->neighbours.is_neighbour ||
+        gossip->now.now_ms < gossip->neighbours.datagram_at_ms + DEAF_MS) {
+        return false;
+    }
+    for (uint32_t i = 0; i < gv_sessions_count(gossip); i++) {
+        if (!gv_sessions_is_silent(gossip, gv_sessions_at(gossip, i))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* The root of the spanning tree is the first member on a seventh ring. */

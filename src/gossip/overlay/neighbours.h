@@ -21,6 +21,7 @@ struct gv_neighbours {
     uint64_t update_at_ms;     /* earliest next update after the members have changed */
     uint64_t few_since_ms;     /* relaying, though few enough to connect all; 0: too many */
     uint64_t retry_gone_at_ms; /* next attempt to reach a member that is gone */
+    uint64_t datagram_at_ms;   /* when the last one came */
     bool is_dirty;             /* members have changed since the last update */
     bool is_relaying;
 };
@@ -39,5 +40,16 @@ uint64_t gv_neighbours_wake_at(const struct gv_gossip *gossip);
 
 /** A member came, went or changed: compute the neighbours again. */
 void gv_neighbours_invalidate(struct gv_gossip *gossip);
+
+/** The member after `peer` on the ring `number`, modulo their count. NULL: the mesh does not relay.
+ */
+struct gv_peer *gv_neighbours_find_of(const struct gv_gossip *gossip, const struct gv_peer *peer,
+                                      uint32_t number);
+
+void gv_neighbours_note_datagram(struct gv_gossip *gossip);
+
+/** Could no ACK of this member arrive, because this node gets only what its neighbours send over
+ * their sessions? That is so behind NAT, and where UDP is blocked. */
+bool gv_neighbours_is_out_of_reach(const struct gv_gossip *gossip, const struct gv_peer *peer);
 
 #endif

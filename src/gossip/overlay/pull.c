@@ -166,6 +166,11 @@ static uint32_t include_older_logs(const struct gv_gossip *gossip, uint32_t sinc
 void gv_pull_on_range_gone(struct gv_gossip *gossip, struct gv_peer_session *session,
                            const Mesh__RangeGone *gone)
 {
+    /* A node takes one snapshot at a time, so one over a link that stalls would keep out all
+     * others. */
+    if (gv_detours_is_sound(gossip, session->peer)) {
+        return;
+    }
     const struct gv_origin *origin = gv_log_gc_find_boot(gossip, gone->boot_id);
     uint32_t since_stamp = gv_snapshot_since_stamp(origin);
     for (const struct gv_origin *other = gossip->vector.pulled; other != NULL;

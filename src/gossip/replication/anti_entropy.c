@@ -76,7 +76,7 @@ bool gv_anti_entropy_hears_origin(const struct gv_gossip *gossip, const char *na
                                   uint64_t boot_id)
 {
     const struct gv_peer *peer = gv_members_find(gossip, name);
-    return peer != NULL && peer->member.boot_id == boot_id && gv_sessions_hears(gossip, peer);
+    return peer != NULL && peer->member.boot_id == boot_id && gv_detours_has_link(gossip, peer);
 }
 
 /*
@@ -238,6 +238,9 @@ static void send_digest(struct gv_gossip *gossip, struct gv_peer_session *sessio
     struct gv_shared_hashes hashes;
     gv_shared_store_hashes(gossip, &hashes);
     gv_detours_tell(gossip, session, &own);
+    if (own.members == 0 && (session->features & MESH__FEATURE__DETOURS) != 0) {
+        own.direct_members = gv_dissemination_digest(gossip);
+    }
     own.shared = hashes.list;
     own.n_shared = session->anti_entropy.records_differ ? hashes.count : 0;
     own.shared_sum = gv_shared_hashes_sum(&hashes);
@@ -306,12 +309,13 @@ static void check_gap(struct gv_gossip *gossip, struct gv_peer_session *session,
     }
 }
 
+/* A small mesh needs this too: datagrams, which carry its news, may not reach this node. */
 static void compare_members(struct gv_gossip *gossip, struct gv_peer_session *session,
-                            uint64_t theirs)
+                            const Mesh__Digest *digest)
 {
+    uint64_t theirs = digest->members != 0 ? digest->members : digest->direct_members;
     uint32_t *misses = &session->anti_entropy.member_misses;
-    if (theirs == 0 || !gv_neighbours_is_relaying(gossip) ||
-        theirs == gv_dissemination_digest(gossip)) {
+    if (theirs == 0 || theirs == gv_dissemination_digest(gossip)) {
         *misses = 0;
         return;
     }
@@ -359,7 +363,7 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     session->anti_entropy.records_differ = !has_same_records;
     gv_clock_check_note_clock(gossip, session, digest);
     compare_live_sets(gossip, session, digest, positions, has_same_positions);
-    compare_members(gossip, session, digest->members);
+    compare_members(gossip, session, digest);
     /* While logs move, announcements tell what is missing. */
     bool is_moving = gv_neighbours_is_relaying(gossip) && !gossip->anti_entropy.is_quiet;
     if ((has_same_positions || is_moving) && has_same_records) {
