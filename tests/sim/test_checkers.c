@@ -184,6 +184,35 @@ static void of_two_nodes_with_one_identity_the_newer_process_stops(void)
     world_free(world);
 }
 
+static void a_running_node_that_stops_for_a_copy_is_found(void)
+{
+    struct world *world = started((struct world_options){0});
+    world_start_twin(world, 1);
+    world->nodes[3].engine->synced = true; /* the copy claims to have served for longer */
+    world->nodes[3].engine->options.incarnation = 1;
+    world_run(world, 2000);
+    CU_ASSERT(reports(world, "n01 was running, and stopped for a copy"));
+    world_free(world);
+}
+
+static void a_stranger_that_is_admitted_is_found(void)
+{
+    for (uint32_t has_our_seed = 0; has_our_seed < 2; has_our_seed++) {
+        struct world *world = started((struct world_options){.has_named_seeds = true});
+        world_leave(world, 2);
+        CU_ASSERT_TRUE_FATAL(world_start_stranger(world, 2, 2));
+        if (has_our_seed) {
+            world->nodes[4].engine->options.seed_ids = world->nodes[0].engine->options.seed_ids;
+        }
+        world_run(world, 5000);
+        CU_ASSERT_EQUAL(reports(world, "admits a stranger"), has_our_seed);
+        world_start(world, 2);
+        CU_ASSERT_FALSE(world_has_stranger(world));
+        CU_ASSERT_EQUAL(all_checks_pass(world), !has_our_seed);
+        world_free(world);
+    }
+}
+
 static void a_session_of_one_byte_per_second_does_not_delay_other_nodes(void)
 {
     struct world *world = started((struct world_options){0});
@@ -332,6 +361,8 @@ GV_SUITE("sim/checkers", GV_CASE(logs_and_snapshots_deliver_every_operation),
          GV_CASE(repairs_that_never_end_are_found), GV_CASE(requests_for_records_count_as_repairs),
          GV_CASE(a_refused_record_is_found), GV_CASE(a_malformed_datagram_is_found),
          GV_CASE(a_falling_incarnation_is_found), GV_CASE(a_false_death_is_found),
+         GV_CASE(a_running_node_that_stops_for_a_copy_is_found),
+         GV_CASE(a_stranger_that_is_admitted_is_found),
          GV_CASE(a_replayed_packet_that_is_accepted_is_found), GV_CASE(hostile_packets_are_refused),
          GV_CASE(of_two_nodes_with_one_identity_the_newer_process_stops),
          GV_CASE(a_session_of_one_byte_per_second_does_not_delay_other_nodes))

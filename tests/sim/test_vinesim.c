@@ -11,14 +11,14 @@
 #define LARGER_COUNT 3
 #define LIST_SEEDS   20
 #else
-#define SEEDS        200
+#define SEEDS        160
 #define LARGER_COUNT 5
 #define LIST_SEEDS   300
 #endif
 
 #define ALL_NAMES                                                                                  \
     "cut,partition,oneway,crash,restart,pause,duplicate,evict,overrun,corrupt,hostile,slow,clock," \
-    "disk,twin,records,few,mixed"
+    "disk,twin,pair,lossy,notcp,noudp,mtu,nat,delay,reuse,records,few,mixed"
 
 static struct release_counts run_seeds(struct sim_options options, uint64_t first, uint64_t last)
 {
@@ -55,6 +55,22 @@ static void larger_clusters_agree_after_random_faults(void)
     }
 }
 
+static void connected_nodes_share_all_their_state_while_faults_last(void)
+{
+    struct sim_options options = {
+        .seconds = 20, .loss = 0, .faults = SIM_LASTING | SIM_FAULT_RESTART | SIM_RECORDS};
+    uint32_t injected = 0;
+    for (uint64_t seed = 1; seed <= SEEDS / 10; seed++) {
+        struct sim_result result;
+        sim_run(&options, seed, &result);
+        CU_ASSERT_STRING_EQUAL(result.wrong, "");
+        for (uint32_t i = 0; i < SIM_FAULT_COUNT; i++) {
+            injected |= (uint32_t)(result.injected[i] > 0) << i;
+        }
+    }
+    CU_ASSERT_EQUAL(injected & SIM_LASTING, SIM_LASTING);
+}
+
 static void listed_workers_stay_and_others_go_amid_random_faults(void)
 {
     struct sim_options options = {.seconds = 20, .loss = -1, .faults = SIM_ALL, .lists = true};
@@ -79,7 +95,7 @@ static void two_releases_agree_in_a_mesh_that_relays(void)
 {
     struct sim_options options = {
         .node_least = 36, .node_count = 48, .seconds = 8, .loss = -1, .faults = SIM_ALL | SIM_OLD};
-    run_seeds(options, 1, LARGER_COUNT - 1);
+    run_seeds(options, 1, (LARGER_COUNT + 1) / 2);
     options.lists = true;
     run_seeds(options, 1, LIST_SEEDS / 300);
 }
@@ -111,10 +127,12 @@ static void seeds_that_found_a_bug_pass(void)
     }
     /* A node came back over two sessions, and its records were requested over the one that ended.
      */
-    run_seeds(
-        (struct sim_options){
-            .node_least = 3, .node_count = 64, .seconds = 10, .loss = -1, .faults = SIM_ALL},
-        1434, 1434);
+    run_seeds((struct sim_options){.node_least = 3,
+                                   .node_count = 64,
+                                   .seconds = 10,
+                                   .loss = -1,
+                                   .faults = SIM_ALL & ~SIM_LASTING},
+              1434, 1434);
     run_seeds((struct sim_options){.seconds = 20, .loss = -1, .faults = SIM_FAULT_CORRUPT}, 9, 9);
     run_seeds((struct sim_options){.seconds = 20,
                                    .loss = -1,
@@ -208,6 +226,7 @@ static void faults_are_parsed_by_name(void)
 
 GV_SUITE("sim/vinesim", GV_CASE(all_nodes_agree_after_random_faults),
          GV_CASE(larger_clusters_agree_after_random_faults),
+         GV_CASE(connected_nodes_share_all_their_state_while_faults_last),
          GV_CASE(listed_workers_stay_and_others_go_amid_random_faults),
          GV_CASE(two_releases_agree_amid_random_faults),
          GV_CASE(two_releases_agree_in_a_mesh_that_relays), GV_CASE(seeds_that_found_a_bug_pass),

@@ -3,11 +3,13 @@
  */
 #include "faults.h"
 
+#include "lasting_faults.h"
 #include "world/sealing.h"
 
 #include <string.h>
 
 #define ATTACK_PACKETS 20
+#define PASSING_COUNT  15 /* of SIM_FAULTS */
 
 /* `inject` strikes node `i` (and `j`) and returns false if that had no effect. It is NULL for a
  * property of the whole run. */
@@ -154,26 +156,48 @@ static const struct fault faults[] = {{"cut", SIM_FAULT_CUT, inject_cut},
                                       {"clock", SIM_FAULT_CLOCK, inject_wrong_clock},
                                       {"disk", SIM_FAULT_DISK, inject_lost_disk},
                                       {"twin", SIM_FAULT_TWIN, inject_twin},
+                                      {"pair", SIM_FAULT_PAIR, lasting_cut_pair},
+                                      {"lossy", SIM_FAULT_LOSSY, lasting_lose_one_way},
+                                      {"notcp", SIM_FAULT_NO_TCP, lasting_block_tcp},
+                                      {"noudp", SIM_FAULT_NO_UDP, lasting_block_udp},
+                                      {"mtu", SIM_FAULT_MTU, lasting_lower_mtu},
+                                      {"nat", SIM_FAULT_NAT, lasting_add_nat},
+                                      {"delay", SIM_FAULT_DELAY, lasting_delay},
+                                      {"reuse", SIM_FAULT_REUSE, lasting_reuse_address},
                                       {"records", SIM_RECORDS, NULL},
                                       {"few", SIM_FEW_SEEDS, NULL},
                                       {"mixed", SIM_MIXED, NULL},
                                       {"old", SIM_OLD, NULL},
                                       {"all", SIM_ALL, NULL}};
 #define NAME_COUNT (sizeof faults / sizeof faults[0])
-_Static_assert(SIM_FAULTS == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 20,
+_Static_assert(SIM_FAULTS == (1 << PASSING_COUNT) - 1 &&
+                   (SIM_FAULTS | SIM_LASTING) == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 28,
                "faults come first, each at the index of its bit");
 
-void faults_inject(struct fault_injector *injector)
+/* One of the `count` faults from index `first` on. */
+static void inject_one(struct fault_injector *injector, struct gv_prng *prng, uint32_t first,
+                       uint32_t count)
 {
-    uint32_t i = draw(injector, injector->node_count);
-    uint32_t j = (i + 1 + draw(injector, injector->node_count - 1)) % injector->node_count;
+    uint32_t nodes = injector->node_count;
+    uint32_t i = (uint32_t)gv_prng_below(prng, nodes);
+    uint32_t j = (i + 1 + (uint32_t)gv_prng_below(prng, nodes - 1)) % nodes;
     const struct fault *fault;
     do {
-        fault = &faults[draw(injector, SIM_FAULT_COUNT)];
+        fault = &faults[first + gv_prng_below(prng, count)];
     } while ((fault->bit & injector->enabled) == 0);
     if (fault->inject != NULL && fault->inject(injector, i, j)) {
         injector->injected[fault - faults] += 1;
     }
+}
+
+void faults_inject(struct fault_injector *injector)
+{
+    inject_one(injector, &injector->prng, 0, PASSING_COUNT);
+}
+
+void faults_inject_lasting(struct fault_injector *injector)
+{
+    inject_one(injector, &injector->lasting_prng, PASSING_COUNT, SIM_FAULT_COUNT - PASSING_COUNT);
 }
 
 void faults_note_property(struct fault_injector *injector, uint32_t bit, bool has)

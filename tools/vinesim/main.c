@@ -87,7 +87,9 @@ static const struct flag flags[] = {
      .real = &given.sim.loss, .max = 0.5},
     {"--faults LIST",
      "all (default), none, or some of cut, partition, oneway, crash, restart, pause, duplicate, "
-     "evict, overrun, corrupt, hostile, slow, clock, disk, twin; and besides: records (records "
+     "evict, overrun, corrupt, hostile, slow, clock, disk, twin; of those that last while the "
+     "nodes must agree: pair, lossy, notcp, noudp, mtu, nat, delay, reuse; and besides: records "
+     "(records "
      "of all kinds change), few (a node may know two seeds only), mixed (each run has some of the "
      "faults, a quarter of them no loss). Only if named, as in all,old: old (some nodes speak as "
      "0.4.0 and may join late; restarts upgrade nodes and roll them back)",

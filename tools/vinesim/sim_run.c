@@ -3,8 +3,10 @@
  */
 #include "sim_run.h"
 
+#include "gossip/limits.h"
 #include "gossip/overlay/neighbours.h"
 #include "list_changes.h"
+#include "world/paths.h"
 #include "world/records.h"
 
 #include <stdlib.h>
@@ -14,6 +16,14 @@
 #define NODES_MOST          8
 #define STEP_MS             20
 #define FAULT_ONE_IN        25    /* steps */
+#define LASTING_ONE_IN      100   /* steps */
+#define MEND_ONE_IN         1000  /* steps */
+#define LASTING_RUNS_ONE_IN 3     /* mixed runs have lasting faults */
+#define DETOURS_MS          60000 /* until all agree although links are missing */
+#define WATCHED_MS          16000 /* of writes from then on; a death is false after ten seconds */
+#define CALM_MS             4000  /* without a suspicion after that */
+#define WRITE_EVERY_MS      2000
+#define SPREAD_MS           10000
 #define UNDISTURBED_MS      11000 /* after the start; later a death counts as false */
 #define CONVERGE_MS         20000
 #define CONVERGE_LIVE_MS    130000 /* by a comparison of live entries, which runs every minute */
@@ -95,6 +105,20 @@ static void operate(struct sim *sim)
     }
 }
 
+static void change_lasting_faults(struct sim *sim)
+{
+    struct fault_injector *faults = &sim->faults;
+    if ((faults->enabled & SIM_LASTING) == 0) {
+        return;
+    }
+    if (gv_prng_below(&faults->lasting_prng, MEND_ONE_IN) == 0) {
+        paths_mend(sim->world);
+    }
+    if (gv_prng_below(&faults->lasting_prng, LASTING_ONE_IN) == 0) {
+        faults_inject_lasting(faults);
+    }
+}
+
 static void check_clocks(struct sim *sim, uint32_t ms)
 {
     for (uint32_t i = 0; ms % 1000 == 0 && i < world_slots(sim->world); i++) {
@@ -116,6 +140,17 @@ static uint32_t draw_faults(struct gv_prng *prng, uint32_t bits)
     return some;
 }
 
+/* The lasting faults of `bits` that a run does without. Old releases admit strangers. */
+static uint32_t draw_left_out(struct gv_prng *prng, uint32_t bits)
+{
+    uint32_t left_out = (bits & SIM_OLD) != 0 ? SIM_FAULT_REUSE : 0;
+    if ((bits & SIM_MIXED) != 0) {
+        bool has_some = gv_prng_below(prng, LASTING_RUNS_ONE_IN) == 0;
+        left_out |= has_some ? (uint32_t)gv_prng_next(prng) : UINT32_MAX;
+    }
+    return left_out & SIM_LASTING;
+}
+
 static double draw_loss(const struct sim_options *options, struct sim *sim)
 {
     double loss = options->loss >= 0 ? options->loss : (double)draw(sim, 100) / 1000;
@@ -130,13 +165,17 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
     struct fault_injector *faults = &sim->faults;
     gv_prng_init(&faults->prng, seed ^ UINT64_C(0x776561746865));
     gv_prng_init(&sim->extra, seed ^ UINT64_C(0x776f726473));
+    gv_prng_init(&faults->lasting_prng, seed ^ UINT64_C(0x7061746873));
     uint32_t most = options->node_count != 0 ? options->node_count : NODES_MOST;
     uint32_t least = options->node_count != 0 ? options->node_least : NODES_LEAST;
     faults->node_count = least == 0 ? most : least + draw(sim, most - least + 1);
     faults->enabled = (options->faults & SIM_MIXED) != 0 ? draw_faults(&sim->extra, options->faults)
                                                          : options->faults;
     faults->enabled &= options->lists ? LIST_CHANGES_FAULTS : SIM_ALL | SIM_OLD;
+    faults->enabled &= ~draw_left_out(&faults->lasting_prng, faults->enabled);
+    faults->enabled &= options->pauses ? ~(uint32_t)SIM_LASTING : UINT32_MAX;
     uint32_t has = faults->enabled;
+    made.has_named_seeds = (has & SIM_FAULT_REUSE) != 0;
     made.node_count = faults->node_count;
     made.loss = draw_loss(options, sim);
     made.is_strict = options->pauses;
@@ -171,7 +210,8 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
 /* ---- after the last fault ----------------------------------------------------------------------
  */
 
-/* End all faults that last: loss, blocked directions, slow links, wrong clocks, stopped nodes. */
+/* End all faults but those of SIM_LASTING: loss, blocked directions, slow links, wrong clocks,
+ * stopped nodes. */
 static void end_faults(struct sim *sim)
 {
     struct world *world = sim->world;
@@ -261,6 +301,73 @@ static bool check_upgrade(struct sim *sim)
            world_check_quiet(world, QUIET_MS);
 }
 
+/* A link shows that its MTU is small only when it stalls, so a node may try all of them in turn. */
+static bool check_shared(struct sim *sim)
+{
+    struct world *world = sim->world;
+    bool may_stall = (sim->faults.enabled & SIM_FAULT_MTU) != 0;
+    uint64_t stalls_ms = may_stall ? (uint64_t)sim->faults.node_count * GV_STUCK_SESSION_MS : 0;
+    uint64_t took_ms;
+    return world_check_converges(world, SPREAD_MS + stalls_ms, &took_ms) &&
+           (world->records == NULL || records_check(world->records, records_ms(sim) + stalls_ms));
+}
+
+static uint64_t count_suspicions(const struct world *world)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < world_slots(world); i++) {
+        count += world_counters(world, i).suspicions;
+    }
+    return count;
+}
+
+/* Loss and stalls come by surprise, and a mesh that relays probes members without a session. */
+static bool check_no_suspicion(struct sim *sim)
+{
+    struct world *world = sim->world;
+    if ((sim->faults.enabled & (SIM_FAULT_LOSSY | SIM_FAULT_MTU)) != 0 ||
+        sim->faults.node_count > GV_DIRECT_MEMBERS_MAX) {
+        return true;
+    }
+    uint64_t before = count_suspicions(world);
+    world_run(world, CALM_MS);
+    if (count_suspicions(world) != before) {
+        world_fail(world, "nodes go on suspecting each other, although no path changes");
+    }
+    return world->wrong[0] == '\0';
+}
+
+/* Nodes that are connected, however indirectly or slowly, share all their state and go on doing so,
+ * and none of them is declared dead. */
+static bool check_connected(struct sim *sim, uint64_t within_ms)
+{
+    struct world *world = sim->world;
+    struct gv_prng *prng = &sim->faults.lasting_prng;
+    paths_connect_all(world);
+    world_note(world, "the faults of the paths stay");
+    for (uint32_t ms = SPREAD_MS; ms < within_ms && !world_agrees(world); ms += AGREED_STABLE_MS) {
+        paths_renew(world);
+        check_clocks(sim, ms);
+        world_run(world, AGREED_STABLE_MS);
+    }
+    bool good = check_shared(sim);
+    for (uint64_t end_us = world->now_us + WATCHED_MS * 1000; good && world->now_us < end_us;) {
+        uint64_t next_us = world->now_us + WRITE_EVERY_MS * 1000;
+        uint32_t node = (uint32_t)gv_prng_below(prng, sim->faults.node_count);
+        for (uint32_t worker = 0; worker < 4; worker++) { /* together they exceed any small MTU */
+            (void)world_publish(world, node, worker, 64);
+        }
+        if (world->records != NULL) {
+            records_write_each_kind(world->records, prng, node);
+        }
+        good = check_shared(sim);
+        world_run_until(world, next_us);
+    }
+    good = good && check_no_suspicion(sim);
+    paths_mend(world);
+    return good;
+}
+
 static void check_invariants(struct sim *sim, struct sim_result *result)
 {
     struct world *world = sim->world;
@@ -273,7 +380,9 @@ static void check_invariants(struct sim *sim, struct sim_result *result)
         clocks_ms = settle_clocks(sim);
         within_ms = CONVERGE_LIVE_MS;
     }
-    bool good = world_check_converges(world, within_ms, &more_ms);
+    bool good = !paths_are_faulty(world) ||
+                check_connected(sim, within_ms > DETOURS_MS ? within_ms : DETOURS_MS);
+    good = good && world_check_converges(world, within_ms, &more_ms);
     result->converged_ms = clocks_ms + more_ms;
     good = good && (world->records == NULL || records_check(world->records, records_ms(sim)));
     good = good && world_check_no_gap(world) && world_check_no_resurrection(world) &&
@@ -320,6 +429,7 @@ static void run_operations(struct sim *sim, const struct sim_options *options)
         } else if ((sim->faults.enabled & SIM_FAULTS) != 0 && draw(sim, FAULT_ONE_IN) == 0) {
             faults_inject(&sim->faults);
         }
+        change_lasting_faults(sim);
         if (ms % 1000 == 0) {
             world_renew_blocks(sim->world);
         }

@@ -1,6 +1,7 @@
 /*
  * sim_run.h - one run of the simulation: random operations and random faults from a seed, then no
- * more faults, then the invariants are checked.
+ * more faults, then the invariants are checked. Faults of the paths stay for a first round of
+ * checks.
  */
 #ifndef VINESIM_SIM_RUN_H
 #define VINESIM_SIM_RUN_H

@@ -47,15 +47,16 @@ struct world_workload {
 struct world_options {
     uint32_t node_count;
     uint64_t seed;
-    double loss;        /* share of datagrams; a lost TCP segment costs WORLD_RESEND_US instead */
-    double duplicate;   /* share of datagrams */
-    uint32_t delay_us;  /* smallest one-way delay [200] */
-    uint32_t jitter_us; /* mean of the exponential part on top of it [800] */
-    bool is_sealed;     /* bytes are encrypted as in the product; `corrupt` needs it */
-    double corrupt;     /* share of datagrams, frames and handshakes that get flipped bits */
-    bool is_strict;     /* a false death is a violation even after loss or a pause */
-    bool knows_few;     /* a node has two seeds, not all nodes */
-    bool gets_no_seeds; /* the user calls gv_gossip_seeds() after each start */
+    double loss;          /* share of datagrams; a lost TCP segment costs WORLD_RESEND_US instead */
+    double duplicate;     /* share of datagrams */
+    uint32_t delay_us;    /* smallest one-way delay [200] */
+    uint32_t jitter_us;   /* mean of the exponential part on top of it [800] */
+    bool is_sealed;       /* bytes are encrypted as in the product; `corrupt` needs it */
+    double corrupt;       /* share of datagrams, frames and handshakes that get flipped bits */
+    bool is_strict;       /* a false death is a violation even after loss or a pause */
+    bool knows_few;       /* a node has two seeds, not all nodes */
+    bool gets_no_seeds;   /* the user calls gv_gossip_seeds() after each start */
+    bool has_named_seeds; /* the seeds are what one name resolves to, not numeric ones */
     uint32_t worker_blocks;                /* capacity of a worker in a trie [1,000,000] */
     const struct world_workload *workload; /* borrowed; NULL: none */
     FILE *trace; /* receives every trace line; NULL: only the last lines are kept */
@@ -66,6 +67,7 @@ struct gv_queues;
 struct sealing;
 struct records;
 struct lists;
+struct world_route;
 
 /* One end of a connection, with the messages that are on their way to it. */
 struct world_pipe {
@@ -83,6 +85,11 @@ struct world_connection {
     struct world_pipe end[2]; /* 0 connected, 1 accepted */
 };
 
+/* What a node has sent since the beginning: plain bytes, messages of sessions, and datagrams. */
+struct world_traffic {
+    uint64_t bytes, messages, packets;
+};
+
 struct world_node {
     struct world *world;
     char name[GV_NODE_NAME_MAX];
@@ -96,14 +103,17 @@ struct world_node {
     uint64_t paused_until_us;
     uint64_t disturbed_at_us; /* last pause, partition, crash or restart; 0: never */
     uint64_t published;       /* operations since its start */
-    uint64_t ready_at_us;
+    uint64_t started_at_us, ready_at_us;
+    struct world_traffic sent;
     uint32_t generation;  /* grows with each start; events of earlier generations are dropped */
     int32_t skew_ms;      /* of the wall clock */
     int32_t true_skew_ms; /* without the clock fault */
     uint32_t keys;        /* identities used so far: one more for each lost state directory */
     uint64_t bytes_per_s; /* limit of each of its sessions; 0: none */
     bool draining;
-    bool is_legacy; /* it speaks only the forms of releases up to 0.4.0; set while it is down */
+    bool is_behind_nat; /* see world/paths.h */
+    bool is_stranger;   /* see world_start_stranger() */
+    bool is_legacy;     /* it speaks only the forms of releases up to 0.4.0; set while it is down */
     enum gv_member_status sees[WORLD_NODES_MAX]; /* its view of the others */
     uint64_t sees_at_us[WORLD_NODES_MAX];
     uint64_t sees_incarnation[WORLD_NODES_MAX];
@@ -130,10 +140,12 @@ struct world {
     uint64_t now_us;
     struct queue queue;
     struct message_pool message_pool;
-    struct world_node nodes[WORLD_NODES_MAX + 1]; /* slot `node_count` is for a duplicate node */
-    struct world_connection *connections;         /* owned */
+    /* Slot `node_count` is for a duplicate node, and the next one for a stranger. */
+    struct world_node nodes[WORLD_NODES_MAX + 2];
+    struct world_connection *connections; /* owned */
     size_t connection_count, connection_capacity;
     uint8_t blocked[WORLD_NODES_MAX + 1][WORLD_NODES_MAX + 1]; /* from, to */
+    struct world_route *routes;         /* owned, of world/paths.c; NULL: no path has a fault */
     struct world_operation *operations; /* owned; open addressing by fingerprint */
     size_t operation_count, operation_capacity;
     struct gv_hist visible_us; /* from publishing until the last running node has applied it */
@@ -160,6 +172,11 @@ struct world {
 #define WORLD_AHEAD_MS   60000 /* stamps further ahead are refused */
 #define WORLD_RESEND_US  20000 /* a lost segment is sent again after about this */
 
+/* Bytes on the wire besides the plain ones. Datagram: IP, UDP, nonce, tag and key id. Session
+ * message: IP, TCP, frame header and tag; an upper bound, since TCP joins small messages. */
+#define WORLD_PACKET_OVERHEAD_BYTES  (28 + 66)
+#define WORLD_MESSAGE_OVERHEAD_BYTES (52 + 22)
+
 /** Make a cluster whose nodes are not started yet. NULL: out of memory, or too many nodes. */
 struct world *world_new(const struct world_options *options);
 void world_free(struct world *world);
@@ -172,7 +189,7 @@ void world_start_all(struct world *world);
 void world_run(struct world *world, uint64_t ms);
 void world_run_until(struct world *world, uint64_t at_us);
 
-/* ---- faults: node_faults.c and network.c ---- */
+/* ---- faults: node_faults.c, stranger.c and network.c; world/paths.h has more ---- */
 
 /** Kill the process of node `i`: its sessions are reset. */
 void world_kill(struct world *world, uint32_t i);
@@ -181,9 +198,14 @@ void world_vanish(struct world *world, uint32_t i);
 /** Node `i` leaves the cluster in order, then stops. */
 void world_leave(struct world *world, uint32_t i);
 /** Start a second process with the name, key and state directory of node `i`, at another address,
- * in slot `node_count`. The protocol must stop one of the two. False: one runs already, or node `i`
- * is down. */
+ * in slot `node_count`. The protocol must stop one of the two, and never one that is ready for one
+ * that has started later. False: one runs already, or node `i` is down. */
 bool world_start_twin(struct world *world, uint32_t i);
+/** A node of another cluster, with the name of node `namesake`, gets the address of node `i`. No
+ * node may admit it. It stays until node `i` starts, and for less than two minutes. Needs
+ * `has_named_seeds`. False: there is one already, or node `i` runs. */
+bool world_start_stranger(struct world *world, uint32_t i, uint32_t namesake);
+bool world_has_stranger(const struct world *world);
 /** How many processes with the name of node `i` run; `*slot` (may be NULL) is one of them. */
 uint32_t world_holders(const struct world *world, uint32_t i, uint32_t *slot);
 /** Node `i` loses its state directory: its key and its incarnation. False: it is running. */
@@ -257,9 +279,9 @@ void world_fail(struct world *world, const char *format, ...) GV_PRINTF(2, 3);
 
 /* ---- invariants once the faults are over: check.c ----
  *
- * Each check calls world_fail() when it returns false. Four further invariants are checked while
- * the simulation runs: no death without a cause, no falling incarnation, no session queue over its
- * cap, and no hostile packet accepted. */
+ * Each check calls world_fail() when it returns false. Further invariants are checked while the
+ * simulation runs: no death without a cause, no falling incarnation, no session queue over its cap,
+ * no hostile packet accepted, no stranger admitted, and no running node stopped by a copy. */
 
 /** All nodes agree within `within_ms`. */
 bool world_check_converges(struct world *world, uint64_t within_ms, uint64_t *took_ms);

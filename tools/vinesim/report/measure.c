@@ -10,11 +10,6 @@
 #include <string.h>
 #include <time.h>
 
-/* Bytes on the wire besides the plain ones. Datagram: IP, UDP, nonce, tag and key id. Session
- * message: IP, TCP, frame header and tag; an upper bound, since TCP joins small messages. */
-#define PACKET_OVERHEAD_BYTES  (28 + 66)
-#define MESSAGE_OVERHEAD_BYTES (52 + 22)
-
 #define PAUSES_S        1200u /* of virtual time; --long: a day */
 #define PAUSES_LONG_S   86400u
 #define HOSTILE         1000000u
@@ -230,8 +225,8 @@ static bool idle_traffic(const struct measure *measure)
     uint32_t seconds = measure->nodes > MANY ? 20 : 60;
     world_run(world, (uint64_t)seconds * 1000);
     plain = world->session_bytes + world->packet_bytes - plain;
-    uint64_t wire = plain + (world->packets - packets) * PACKET_OVERHEAD_BYTES +
-                    (world->session_messages - messages) * MESSAGE_OVERHEAD_BYTES;
+    uint64_t wire = plain + (world->packets - packets) * WORLD_PACKET_OVERHEAD_BYTES +
+                    (world->session_messages - messages) * WORLD_MESSAGE_OVERHEAD_BYTES;
     printf("idle traffic out per node     %.0f bytes/s plain, about %.1f kbit/s on the wire\n",
            (double)plain / seconds / measure->nodes,
            (double)wire * 8 / 1000 / seconds / measure->nodes);

@@ -18,11 +18,12 @@ struct world_message {
     uint64_t at_us;   /* arrival */
     uint64_t boot_id; /* of a datagram: the boot id of the receiver that it is meant for */
     size_t len;
-    uint32_t from;   /* of a datagram: the sending node */
-    bool is_end;     /* no bytes: the other end has closed the connection */
-    bool is_reset;   /* with is_end: by a reset */
-    bool is_hostile; /* sent by no node */
-    bool is_damaged; /* changed on the way */
+    size_t plain_len; /* of a message of a connection: before encryption */
+    uint32_t from;    /* of a datagram: the sending node */
+    bool is_end;      /* no bytes: the other end has closed the connection */
+    bool is_reset;    /* with is_end: by a reset */
+    bool is_hostile;  /* sent by no node */
+    bool is_damaged;  /* changed on the way */
     uint8_t bytes[];
 };
 

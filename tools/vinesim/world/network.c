@@ -6,6 +6,7 @@
  * sends 125 bytes a microsecond (1 Gbit/s); the bytes that wait for it are the sender's queue.
  */
 #include "lists.h"
+#include "paths.h"
 #include "sealing.h"
 
 #include "gossip/codec.h"
@@ -23,6 +24,11 @@ static uint64_t delay_us(struct world *world)
 {
     double unit = gv_prng_unit(&world->prng);
     return world->options.delay_us + (uint64_t)(-log(1 - unit) * (double)world->options.jitter_us);
+}
+
+static uint64_t delay_between_us(struct world *world, uint32_t from, uint32_t to)
+{
+    return delay_us(world) + paths_get(world, from, to).delay_us;
 }
 
 static bool chance(struct world *world, double share)
@@ -49,7 +55,7 @@ static void corrupt(struct world *world, struct world_message *message)
 
 static void push_packet(struct world *world, uint32_t to, struct world_message *message)
 {
-    *queue_push(&world->queue, world->now_us + delay_us(world)) =
+    *queue_push(&world->queue, world->now_us + delay_between_us(world, message->from, to)) =
         (struct world_event){.kind = WORLD_PACKET,
                              .node = to,
                              .generation = world->nodes[to].generation,
@@ -61,9 +67,11 @@ static void send_packet(struct world *world, uint32_t from, const struct gv_effe
     uint32_t to = index_at(&effect->addr);
     world->packet_bytes += effect->bytes.len;
     world->packets += 1;
-    uint32_t copies = chance(world, world->options.loss) ? 0 : 1;
+    world->nodes[from].sent.bytes += effect->bytes.len;
+    world->nodes[from].sent.packets += 1;
+    uint32_t copies = chance(world, paths_loss(world, from, to)) ? 0 : 1;
     copies += copies > 0 && chance(world, world->options.duplicate);
-    if (world->blocked[from][to] || copies == 0) {
+    if (!paths_send_datagram(world, from, to, &effect->addr, effect->bytes.len) || copies == 0) {
         return;
     }
     struct gv_slice bytes =
@@ -144,7 +152,7 @@ static void hang_up(struct world *world, uint64_t connection, uint32_t end, bool
         struct world_message *message = message_new(&world->message_pool, gv_slice_of(NULL, 0));
         message->is_end = true;
         message->is_reset = reset;
-        message->at_us = world->now_us + delay_us(world);
+        message->at_us = world->now_us + delay_between_us(world, mine->node, other->node);
         enqueue(world, connection * 2 + (1 - end), message);
     }
 }
@@ -206,6 +214,8 @@ static void send_message(struct world *world, uint32_t from, const struct gv_eff
     uint32_t end = end_of(&world->connections[connection], from, world->nodes[from].generation);
     world->session_bytes += effect->bytes.len;
     world->session_messages += 1;
+    world->nodes[from].sent.bytes += effect->bytes.len;
+    world->nodes[from].sent.messages += 1;
     world->state_requests += is_state_request(effect->bytes);
     if (end == 2) {
         return;
@@ -220,8 +230,10 @@ static void send_message(struct world *world, uint32_t from, const struct gv_eff
                 : sealing_frame(world->sealing, connection * 2 + end, effect->bytes);
         struct world_message *message = message_new(&world->message_pool, bytes);
         corrupt(world, message);
-        message->at_us = mine->busy_until_us + delay_us(world);
-        while (chance(world, world->options.loss)) {
+        uint32_t to = world->connections[connection].end[1 - end].node;
+        message->plain_len = effect->bytes.len;
+        message->at_us = mine->busy_until_us + delay_between_us(world, from, to);
+        while (chance(world, paths_loss(world, from, to))) {
             message->at_us += WORLD_RESEND_US;
         }
         enqueue(world, connection * 2 + (1 - end), message);
@@ -241,8 +253,11 @@ static void push_connect(struct world *world, uint32_t from, uint32_t to, uint64
 static void start_connect(struct world *world, uint32_t from, const struct gv_effect *effect)
 {
     uint32_t to = index_at(&effect->addr);
-    bool lost = world->blocked[from][to] || world->blocked[to][from];
-    uint64_t wait_us = lost ? CONNECT_TIMEOUT_US : 2 * delay_us(world) + delay_us(world);
+    uint64_t wait_us = CONNECT_TIMEOUT_US;
+    if (paths_can_dial(world, from, to)) {
+        wait_us = 2 * delay_between_us(world, from, to);
+        wait_us += delay_between_us(world, to, from);
+    }
     push_connect(world, from, to, world->now_us + wait_us);
 }
 
@@ -276,9 +291,7 @@ void world_settle(struct world *world, uint32_t i)
             world_note(world, "%s ready", node->name);
             break;
         case GV_EFFECT_CONFLICT:
-            world_note(world, "%s in slot %u gives way to another of its name", node->name, i);
-            *queue_push(&world->queue, world->now_us) =
-                (struct world_event){.kind = WORLD_END, .node = i, .generation = node->generation};
+            world_give_way(world, i);
             break;
         case GV_EFFECT_LOG:
             break;
@@ -315,8 +328,8 @@ static uint64_t make_connection(struct world *world, uint32_t from, uint32_t to)
 static void finish_connect(struct world *world, uint32_t from, uint32_t to)
 {
     struct world_node *caller = &world->nodes[from];
-    struct world_node *callee = &world->nodes[to];
-    bool lost = world->blocked[from][to] || world->blocked[to][from];
+    struct world_node *callee = &world->nodes[world_answerer(world, to)];
+    bool lost = !paths_can_dial(world, from, to);
     bool waits = !lost && callee->engine != NULL && callee->paused_until_us > world->now_us;
     if (waits) { /* its kernel accepts, but the handshake needs the process */
         push_connect(world, from, to, callee->paused_until_us);
@@ -335,6 +348,10 @@ static void finish_connect(struct world *world, uint32_t from, uint32_t to)
     hello[1].dialed = callee->addr;
     if (gv_gossip_screen(caller->engine, &hello[1], world_now(world, from)) != GV_SCREENING_ADMIT) {
         world_settle(world, from);
+        return;
+    }
+    if (callee->is_stranger) {
+        world_fail(world, "%s admits a stranger called %s", caller->name, callee->name);
         return;
     }
     uint64_t connection = make_connection(world, from, to);
@@ -409,7 +426,7 @@ static void arrive(struct world *world, const struct world_event *event, bool is
         if (!is_current || !pipe->open || pipe->head == NULL || pipe->head->at_us > world->now_us) {
             return;
         }
-        if (world->blocked[sender][pipe->node]) {
+        if (paths_holds(world, sender, pipe->node, pipe->head->plain_len)) {
             if (pipe->poll_at_us <= world->now_us) {
                 pipe->poll_at_us = world->now_us + POLL_US;
                 *queue_push(&world->queue, pipe->poll_at_us) = *event;
@@ -441,8 +458,9 @@ static void take_packet(struct world *world, const struct world_event *event)
     if (!opens) {
         return;
     }
-    gv_gossip_packet(world->nodes[event->node].engine, &world->nodes[from].addr,
-                     world->nodes[from].name, plain, world_now(world, event->node));
+    struct gv_addr source = paths_source(world, from);
+    gv_gossip_packet(world->nodes[event->node].engine, &source, world->nodes[from].name, plain,
+                     world_now(world, event->node));
     world_settle(world, event->node);
 }
 

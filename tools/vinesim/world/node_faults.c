@@ -3,6 +3,7 @@
  * state directory, another release, a duplicate process. Faults of the bytes on their way are in
  * network.c.
  */
+#include "paths.h"
 #include "world_internal.h"
 
 #include "grapevine/base/assert.h"
@@ -45,6 +46,7 @@ void world_block(struct world *world, uint32_t a, uint32_t b, bool blocked)
 
 void world_renew_blocks(struct world *world)
 {
+    paths_renew(world);
     for (uint32_t a = 0; a < world->options.node_count; a++) {
         for (uint32_t b = 0; b < world->options.node_count; b++) {
             if (world->blocked[a][b]) {
@@ -136,6 +138,22 @@ bool world_start_twin(struct world *world, uint32_t i)
     world_start(world, slot);
     world->nodes[i].disturbed_at_us = world->now_us + 1;
     return true;
+}
+
+/* A copy begins above the incarnation that it finds on the disk, whatever its clock says. Only the
+ * clock tells that the first slot has started again after the copy. */
+void world_give_way(struct world *world, uint32_t i)
+{
+    struct world_node *node = &world->nodes[i];
+    uint32_t twin = world->options.node_count;
+    const struct world_node *other = &world->nodes[i == twin ? world->twin_of : twin];
+    world_note(world, "%s in slot %u gives way to another of its name", node->name, i);
+    if (node->ready_at_us != 0 && other->engine != NULL && strcmp(other->name, node->name) == 0 &&
+        other->started_at_us > node->started_at_us && !(i == twin && world->clocks_were_wrong)) {
+        world_fail(world, "%s was running, and stopped for a copy", node->name);
+    }
+    *queue_push(&world->queue, world->now_us) =
+        (struct world_event){.kind = WORLD_END, .node = i, .generation = node->generation};
 }
 
 uint32_t world_holders(const struct world *world, uint32_t i, uint32_t *slot)

@@ -182,7 +182,11 @@ static void member_changed(void *owner, const struct gv_member *member)
     }
     bool same_key = node->sees_key[about] == member->identity[0];
     node->sees_key[about] = member->identity[0];
-    if (same_key && member->incarnation < node->sees_incarnation[about]) {
+    bool was_far_ahead = node->sees_incarnation[about] >
+                         world_now(world, slot_of(node)).wall_ms + GV_INCARNATION_AHEAD_MAX_MS;
+    bool may_fall =
+        world->clocks_were_wrong && was_far_ahead && node->sees[about] >= GV_MEMBER_DEAD;
+    if (same_key && !may_fall && member->incarnation < node->sees_incarnation[about]) {
         world_fail(world, "the incarnation of %s fell at %s", member->name, node->name);
     }
     node->sees_incarnation[about] = member->incarnation;

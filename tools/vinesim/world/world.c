@@ -151,6 +151,7 @@ static void identity_of(const struct world_node *node, uint8_t identity[GV_GOSSI
     memset(identity, 0, GV_GOSSIP_IDENTITY_BYTES);
     identity[0] = (uint8_t)(1 + node->keys);
     memcpy(identity + 1, node->name, strlen(node->name) % 31);
+    identity[GV_GOSSIP_IDENTITY_BYTES - 1] = node->is_stranger;
 }
 
 static void sign(void *owner, struct gv_slice text, uint8_t signature[GV_GOSSIP_SIGNATURE_BYTES])
@@ -170,7 +171,7 @@ static bool verify(void *owner, const uint8_t identity[GV_GOSSIP_IDENTITY_BYTES]
     return memcmp(right, signature, sizeof right) == 0;
 }
 
-static void make_engine(struct world *world, uint32_t i)
+void world_make_engine(struct world *world, uint32_t i)
 {
     struct world_node *node = &world->nodes[i];
     struct gv_gossip_options options = world->options.engine;
@@ -188,6 +189,10 @@ static void make_engine(struct world *world, uint32_t i)
     }
     if (options.batch_cache_bytes == 0 && world->options.node_count > WORLD_SMALL) {
         options.batch_cache_bytes = BATCH_CACHE_BYTES_LARGE;
+    }
+    if (world->options.has_named_seeds) {
+        gv_seed_ids_add(&options.seed_ids, gv_slice_text(node->is_stranger ? "other" : "sim"),
+                        true);
     }
     options.gossip_addr = node->addr;
     options.seed = gv_prng_next(&world->prng);
@@ -211,13 +216,28 @@ static void make_engine(struct world *world, uint32_t i)
     }
 }
 
+uint32_t world_seed_count(const struct world *world)
+{
+    uint32_t count = world->options.node_count;
+    return world->options.knows_few ? SEEDS_OF_FEW : count <= WORLD_SMALL ? count : SEEDS_OF_LARGE;
+}
+
+uint32_t world_seed(const struct world *world, uint32_t number)
+{
+    return number * world->options.node_count / world_seed_count(world);
+}
+
 void world_start(struct world *world, uint32_t i)
 {
     struct world_node *node = &world->nodes[i];
     if (node->engine != NULL) {
         return;
     }
+    if (world_answerer(world, i) != i) {
+        world_stop_engine(world, world_stranger_slot(world));
+    }
     node->generation += 1;
+    node->started_at_us = world->now_us;
     node->published = 0;
     node->ready_at_us = 0;
     node->paused_until_us = 0;
@@ -229,7 +249,7 @@ void world_start(struct world *world, uint32_t i)
         node->sees_boot[j] = 0;
         node->load_sum[j] = 0;
     }
-    make_engine(world, i);
+    world_make_engine(world, i);
     if (world->sealing != NULL) {
         sealing_start(world->sealing, i);
     }
@@ -240,12 +260,11 @@ void world_start(struct world *world, uint32_t i)
     world_note(world, "%s starts, life %u%s", node->name, node->generation,
                node->is_legacy ? ", as 0.4.0" : "");
     struct gv_gossip_seed seeds[WORLD_SMALL];
-    uint32_t count = world->options.node_count;
-    uint32_t seed_count = count <= WORLD_SMALL ? count : SEEDS_OF_LARGE;
-    seed_count = world->options.knows_few ? SEEDS_OF_FEW : seed_count;
+    uint32_t seed_count = world_seed_count(world);
     for (uint32_t j = 0; j < seed_count; j++) {
-        seeds[j] =
-            (struct gv_gossip_seed){.addr = world->nodes[(uint64_t)j * count / seed_count].addr};
+        seeds[j] = (struct gv_gossip_seed){
+            .addr = world->nodes[world_seed(world, j)].addr,
+            .source = world->options.has_named_seeds ? GV_SEED_RESOLVED : GV_SEED_GIVEN};
     }
     if (!world->options.gets_no_seeds) {
         gv_gossip_seeds(node->engine, seeds, seed_count, world_now(world, i));
@@ -273,7 +292,7 @@ void world_stop_engine(struct world *world, uint32_t i)
     gv_tries_free(node->tries);
     node->engine = NULL;
     node->tries = NULL;
-    world->up_count -= 1;
+    world->up_count -= !node->is_stranger;
     node->disturbed_at_us = world->now_us + 1;
 }
 
@@ -289,7 +308,7 @@ void world_pause(struct world *world, uint32_t i, uint64_t ms)
 
 void world_free(struct world *world)
 {
-    for (uint32_t i = 0; i < world_slots(world); i++) {
+    for (uint32_t i = 0; i <= world_stranger_slot(world); i++) {
         if (world->nodes[i].engine != NULL) {
             world_stop_engine(world, i);
         }
@@ -306,6 +325,7 @@ void world_free(struct world *world)
     records_free(world->records);
     lists_free(world->lists);
     free(world->connections);
+    free(world->routes);
     free(world->operations);
     free(world);
 }

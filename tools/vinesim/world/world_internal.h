@@ -11,7 +11,7 @@ enum world_event_kind {
     WORLD_PACKET,   /* a datagram arrives */
     WORLD_ARRIVE,   /* a message of a connection may be due; number: 2 * connection + end */
     WORLD_CONNECT,  /* the outcome of a connect; number: the node it goes to */
-    WORLD_END,      /* the process stops, because another one holds its name */
+    WORLD_END,      /* the process stops, because another one holds its name or its time is up */
     WORLD_DRAIN     /* a sender's queue may be shorter; number: 2 * connection + end */
 };
 
@@ -21,6 +21,16 @@ uint32_t world_index(const char *name);
 void world_hash(struct world *world, const void *bytes, size_t len);
 /** Queue a tick for the time at which the gossip engine of node `i` wants to be called. */
 void world_schedule_tick(struct world *world, uint32_t i);
+/** How many seeds each node has, and the slot of each. */
+uint32_t world_seed_count(const struct world *world);
+uint32_t world_seed(const struct world *world, uint32_t number);
+/** Give node `i` its engine and its tries. */
+void world_make_engine(struct world *world, uint32_t i);
+uint32_t world_stranger_slot(const struct world *world);
+/** The slot that has the address of node `i` now: its own, or that of a stranger. */
+uint32_t world_answerer(const struct world *world, uint32_t i);
+/** Node `i` has found another process with its name, and stops. */
+void world_give_way(struct world *world, uint32_t i);
 /** Stop node `i`. Its peers receive the end of their sessions if `tell`, as a reset if `reset`. */
 void world_stop_node(struct world *world, uint32_t i, bool tell, bool reset);
 /** Free the engine and the tries of node `i`; its connections are left as they are. */
