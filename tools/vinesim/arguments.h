@@ -11,8 +11,9 @@
 
 struct arguments {
     struct sim_options sim;
-    uint64_t first, last; /* seeds */
-    uint32_t jobs;        /* processes; at most JOBS_MAX */
+    uint64_t first, last;           /* seeds */
+    uint32_t jobs;                  /* processes; at most JOBS_MAX */
+    uint32_t hosts, requests_per_s; /* hosts 0: not given */
     bool repeat, report, is_long;
     enum detector_kind detector;
     const char *trace, *golden, *faults; /* as given; NULL: not given */

@@ -5,14 +5,18 @@
 #include "common/flags.h"
 #include "golden.h"
 #include "jobs.h"
+#include "report/hosts.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-static struct arguments given = {
-    .sim = {.loss = -1, .faults = SIM_ALL}, .first = 1, .last = 1, .jobs = 1};
+static struct arguments given = {.sim = {.loss = -1, .faults = SIM_ALL},
+                                 .first = 1,
+                                 .last = 1,
+                                 .jobs = 1,
+                                 .requests_per_s = 1000};
 
 static bool read_u64(const char *text, uint64_t least, uint64_t most, uint64_t *value)
 {
@@ -111,6 +115,10 @@ static const struct flag flags[] = {
     {"--report", "measure instead: visibility, copies, detection, healing, idle traffic",
      .on = &given.report},
     {"--long", "--report with the rows that take minutes: a day of pauses", .on = &given.is_long},
+    {"--hosts N", "measure instead: N hosts, each with a node and an engine, start at once",
+     .u32 = &given.hosts, .min = 2, .max = WORLD_NODES_MAX},
+    {"--rate R", "requests per second of all --hosts together (default 1000)",
+     .u32 = &given.requests_per_s, .min = 1, .max = 10000},
     {"--golden DIR", "tell the short stories and write their traces to DIR (tests/sim/golden)",
      .text = &given.golden},
     {.name = "",
@@ -177,6 +185,13 @@ int main(int argc, char **argv)
     }
     if (given.golden != NULL) {
         return golden_write_all(given.golden) ? 0 : 1;
+    }
+    if (given.hosts != 0) {
+        struct hosts_options hosts = {.count = given.hosts,
+                                      .requests_per_s = given.requests_per_s,
+                                      .seed = given.first,
+                                      .loss = given.sim.loss < 0 ? 0 : given.sim.loss};
+        return hosts_print(&hosts) ? 0 : 1;
     }
     if (given.report || given.is_long) {
         struct measure measure = {.nodes = given.sim.node_count,
