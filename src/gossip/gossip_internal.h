@@ -2,6 +2,7 @@
  * gossip_internal.h - the state of one engine, put together from the state of its components.
  *
  *     engine.c                      the public calls; hands each event to the components, in order
+ *     queries.c                     the public calls that only read
  *     events.h                      what members and sessions report, for engine.c to hand on
  *     wire.h                        messages become effects
  *
