@@ -2,13 +2,21 @@
 
 #include "support/harness.h"
 
-void gv_hosts_open(struct gv_hosts *hosts, size_t count)
+void gv_hosts_open_empty(struct gv_hosts *hosts, size_t count)
 {
     static unsigned made;
     memset(hosts, 0, sizeof *hosts);
     gv_lan_open(&hosts->lan, count);
     snprintf(hosts->keyring, sizeof hosts->keyring, "%s/mesh-%u.keys", gv_test_folder(), made++);
     gv_test_generate_keys(hosts->keyring);
+    unsetenv("GRAPEVINE_LOOPBACK_WORKERS");
+}
+
+void gv_hosts_open(struct gv_hosts *hosts, size_t count)
+{
+    gv_hosts_open_empty(hosts, count);
+    /* Unlike a flag, the variable does not keep earlier releases from starting. */
+    setenv("GRAPEVINE_LOOPBACK_WORKERS", "shared", 1);
     for (size_t i = 0; i < count; i++) {
         hosts->nodes[i].port = GV_HOSTS_HTTP_PORT;
         hosts->engines[i].port = 9001;

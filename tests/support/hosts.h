@@ -3,8 +3,8 @@
  * and a router with fixed ports. All routers use the same key ring.
  *
  * The engines are http://127.0.0.1:9001 and :9002 on every host: different programs behind the
- * same URLs. Requests of the test are sent from inside the host that they are about, so they also
- * work while its link is cut.
+ * same URLs, which the routers take for two workers (--loopback-workers shared). Requests of the
+ * test are sent from inside the host that they are about, so they also work while its link is cut.
  */
 #ifndef GV_TESTS_SUPPORT_HOSTS_H
 #define GV_TESTS_SUPPORT_HOSTS_H
@@ -24,6 +24,9 @@ struct gv_hosts {
 
 /** Create the hosts, each with its engines and without a router. Ends the program on failure. */
 void gv_hosts_open(struct gv_hosts *hosts, size_t count);
+
+/** The same without engines, for routers that take each host's engines for workers of their own. */
+void gv_hosts_open_empty(struct gv_hosts *hosts, size_t count);
 void gv_hosts_close(struct gv_hosts *hosts);
 
 /** Start or restart the router of a host (node-a on the first), and wait until it listens. */

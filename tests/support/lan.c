@@ -14,8 +14,10 @@
 
 #define COMMAND_BYTES 512
 
-static const char *const addresses[] = {"10.77.0.1", "10.77.0.2", "10.77.0.3", "10.77.0.4",
-                                        "10.77.0.254"};
+static const char *const addresses[GV_LAN_HOSTS_MAX + 1] = {
+    "10.77.0.1",  "10.77.0.2",  "10.77.0.3",  "10.77.0.4",  "10.77.0.5",  "10.77.0.6",
+    "10.77.0.7",  "10.77.0.8",  "10.77.0.9",  "10.77.0.10", "10.77.0.11", "10.77.0.12",
+    "10.77.0.13", "10.77.0.14", "10.77.0.15", "10.77.0.16", "10.77.0.254"};
 
 const char *gv_lan_address(size_t place)
 {
@@ -88,7 +90,7 @@ static bool is_possible(void)
         printf("SKIPPED: hosts of our own need root (network namespaces)\n");
         return false;
     }
-    struct gv_lan lan = {.home = here(), .places = {-1, -1, -1, -1, -1}};
+    struct gv_lan lan = {.home = here()};
     bool possible = unshare(CLONE_NEWNET) == 0;
     if (!possible) {
         printf("SKIPPED: network namespaces are not permitted here: %s\n", strerror(errno));

@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define GV_LAN_HOSTS_MAX 4
+#define GV_LAN_HOSTS_MAX 16
 #define GV_LAN_SWITCH    GV_LAN_HOSTS_MAX /* for gv_lan_enter(): the switch itself */
 
 struct gv_lan {
