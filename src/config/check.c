@@ -118,7 +118,9 @@ static void check_workers(struct gv_loading *loading)
         (void)check_url(loading, "--prefill", config->prefills[i].url, canonical);
     }
     bool has_pairs = config->prefill_count > 0 || config->decode_urls.count > 0;
-    if (has_pairs && !discovers_workers(config) && config->worker_wait_ms == 0 &&
+    /* With seeds, the nodes on other hosts may list the other pool. */
+    if (has_pairs && !discovers_workers(config) && config->seeds.count == 0 &&
+        config->worker_wait_ms == 0 &&
         (config->prefill_count == 0 || config->decode_urls.count == 0)) {
         gv_config_error(loading,
                         "PD disaggregation needs at least one --prefill URL and one --decode URL; "

@@ -143,4 +143,9 @@ void gv_config_check_discovery(struct gv_loading *loading)
     if (strcmp(family, "ipv4") != 0 && strcmp(family, "ipv6") != 0 && strcmp(family, "off") != 0) {
         gv_config_error(loading, "--dns-discovery: '%s' is none of ipv4, ipv6 and off", family);
     }
+    const char *loopback = config->loopback_workers;
+    if (strcmp(loopback, "per-host") != 0 && strcmp(loopback, "shared") != 0) {
+        gv_config_error(loading, "--loopback-workers: '%s' is neither per-host nor shared",
+                        loopback);
+    }
 }

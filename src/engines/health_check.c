@@ -3,6 +3,7 @@
 #include "engines/health_check.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/workers/loopback.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -205,6 +206,14 @@ static void refuse(struct gv_health_check *check, const struct gv_health_check *
     gv_health_check_refuse(check, reason);
 }
 
+static bool is_loopback_only(struct gv_health_check *check)
+{
+    const struct gv_probe *probe = check->probe;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    return worker != NULL && !worker->is_local && probe->events->is_ready_at_its_host != NULL &&
+           probe->events->is_ready_at_its_host(probe->owner, worker);
+}
+
 /* Handle a probe that got no HTTP response, for the reason `cause`. */
 static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
 {
@@ -212,6 +221,8 @@ static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
     const char *error = check->endpoint->trouble;
     if (cause == GV_CAUSE_TLS) {
         snprintf(reason, sizeof reason, "health probe: %.140s", error);
+    } else if (cause == GV_CAUSE_CONNECT && is_loopback_only(check)) {
+        snprintf(reason, sizeof reason, "%s", GV_REASON_LOOPBACK_ONLY);
     } else {
         bool is_explained = cause != GV_CAUSE_CLOSED && error[0] != '\0';
         snprintf(reason, sizeof reason, "health probe: %s%s%.130s", gv_cause_name(cause),

@@ -70,6 +70,10 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
                        const struct gv_registry_view *view)
 {
     check->sweep = check->probe->sweep;
+    if (check->endpoint != NULL && check->endpoint->is_local != worker->is_local) {
+        enum gv_err ignored = gv_endpoint_get(check->probe->endpoints, worker, &check->endpoint);
+        (void)ignored; /* the next tick tries again */
+    }
     gv_health_check_follow_registration(check, worker);
     gv_health_check_follow_veto(check, worker);
     gv_engine_info_follow_watermark(check);

@@ -10,6 +10,7 @@
 #include "grapevine/http/uri.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/timer.h"
+#include "grapevine/routing/workers/loopback.h"
 #include "kvevents/kv_follower.h"
 
 #include <string.h>
@@ -54,7 +55,8 @@ static bool find_address(const struct gv_kv_listener *listener, const struct gv_
     if (!is_given) {
         ports = told.ports;
     }
-    if (ports.events == 0 || gv_uri_parse(gv_slice_text(worker->url), &uri) != GV_OK) {
+    char loopback[GV_WORKER_URL_MAX];
+    if (ports.events == 0 || gv_uri_parse(gv_worker_own_url(worker, loopback), &uri) != GV_OK) {
         return false;
     }
     uint32_t rank = is_given && uri.dp_rank >= 0 ? told.first_rank + (uint32_t)uri.dp_rank : 0;

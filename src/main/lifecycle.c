@@ -148,8 +148,17 @@ static void on_run(void *owner, const struct gv_worker *worker, const struct gv_
     }
 }
 
-const struct gv_probe_events gv_node_probe_events = {
-    .on_opinion = on_opinion, .on_ranks = on_ranks, .on_run = on_run, .publish = publish};
+static bool is_ready_at_its_host(void *owner, const struct gv_worker *worker)
+{
+    struct gv_node *node = owner;
+    return gv_mesh_is_ready_at_its_host(node->mesh, worker);
+}
+
+const struct gv_probe_events gv_node_probe_events = {.is_ready_at_its_host = is_ready_at_its_host,
+                                                     .on_opinion = on_opinion,
+                                                     .on_ranks = on_ranks,
+                                                     .on_run = on_run,
+                                                     .publish = publish};
 
 void gv_lifecycle_on_synced(void *owner)
 {

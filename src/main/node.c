@@ -37,10 +37,17 @@ void gv_node_name(const struct gv_config *config, char *name, size_t size)
 /* ---- KV cache events ---------------------------------------------------------------------------
  */
 
+/* An engine on loopback may publish its events only there. */
 static bool listens_to(void *owner, const char *url)
 {
     struct gv_node *node = owner;
-    return gv_mesh_is_chosen(node->mesh, gv_slice_text(url));
+    char beside[GV_NODE_NAME_MAX];
+    const struct gv_registry_view *view = gv_registry_acquire(node->registry);
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(url));
+    bool has_own_node = worker != NULL && gv_mesh_find_host_node(node->mesh, worker, beside);
+    gv_registry_release(node->registry, view);
+    return has_own_node ? strcmp(beside, node->name) == 0
+                        : gv_mesh_is_chosen(node->mesh, gv_slice_text(url));
 }
 
 static void publish_eviction(void *owner, const struct gv_operation *operation)

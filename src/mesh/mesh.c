@@ -210,6 +210,7 @@ static enum gv_err open_sync(struct gv_mesh *mesh)
     gv_departures_open(mesh);
     gv_provider_sync_set(mesh, mesh->options.config->providers);
     gv_listed_workers_open(mesh);
+    gv_loopback_workers_open(mesh);
     gv_worker_records_open(mesh);
     enum gv_err err = gv_remote_state_open(mesh);
     if (err == GV_OK) {
@@ -287,6 +288,7 @@ enum gv_err gv_mesh_open(struct gv_loop *loop, const struct gv_mesh_options *opt
     gv_random_bytes(&made->boot_id, sizeof made->boot_id);
     gv_announcement_init(made);
     gv_listers_init(made);
+    gv_node_hosts_init(made);
     enum gv_err err = gv_view_open(made);
     if (err == GV_OK) {
         err = gv_keys_open(made);
@@ -343,6 +345,8 @@ void gv_mesh_close(struct gv_mesh *mesh)
     gv_remote_state_free(mesh);
     gv_worker_records_free(mesh);
     gv_listed_workers_free(mesh);
+    gv_loopback_workers_free(mesh);
+    gv_node_hosts_deinit(mesh);
     gv_listers_deinit(mesh);
     gv_view_free(mesh);
     gv_announcement_deinit(mesh);

@@ -20,6 +20,8 @@
  *       own_loads.c        loads of this node, to the engine
  *       apply.c            operations of other nodes, to the tries; records, to their handlers
  *       listed_workers.c   workers that this node lists, to the engine
+ *       loopback_workers.c the names of those on this host's loopback interface
+ *       node_hosts.c       the hosts that the nodes run on
  *       listers.c          which nodes list a worker, for other threads
  *       worker_records.c   workers of all nodes, to the registry
  *       worker_actions.c   what operators ask of workers
@@ -66,7 +68,9 @@
 #include "mesh/sync/backlog.h"
 #include "mesh/sync/handlers.h"
 #include "mesh/sync/intervals.h"
+#include "mesh/sync/loopback_workers.h"
 #include "mesh/sync/lost_operations.h"
+#include "mesh/sync/node_hosts.h"
 
 #define GV_MESH_REMOTE_MAX 262144 /* (node, worker) pairs of loads, and of opinions */
 
@@ -268,6 +272,10 @@ const struct gv_worker *gv_listed_workers_find(const struct gv_mesh *mesh, const
 /** Do this node's flags name the worker or its engine, even if it was removed? */
 bool gv_listed_workers_is_configured(const struct gv_mesh *mesh, const char *url);
 
+/** Set one of a worker's labels. false: they have no room for it, and stay as they are. */
+bool gv_listed_workers_set_label(char labels[GV_WORKER_LABELS_MAX], const char *name,
+                                 const char *value);
+
 /* ---- sync/listers.c ---- */
 
 struct gv_lister;
@@ -281,6 +289,8 @@ struct gv_listers {
 void gv_listers_init(struct gv_mesh *mesh);
 /** After a pass of the reconciler: copy whether a member is old, and if so suspend admission. */
 void gv_listers_note_old_member(struct gv_mesh *mesh);
+/** Has `node` sent a list with the worker? */
+bool gv_listers_has(const struct gv_mesh *mesh, const char *node, const char *url);
 void gv_listers_deinit(struct gv_mesh *mesh);
 
 /* ---- sync/worker_records.c ---------------------------------------------------------------------
@@ -297,6 +307,7 @@ struct gv_worker_records {
 enum gv_deletion {
     GV_DELETION_PLAIN = 0,
     GV_DELETION_BY_OPERATOR, /* it holds although nodes list the worker */
+    GV_DELETION_RENAMED,     /* it does not hold, even if an operator has added the worker */
     GV_DELETION_ORPHAN /* this node may only be cut off, so the worker's drain and cache stay */
 };
 
@@ -307,6 +318,8 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker)
 void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker *worker,
                                     uint32_t description);
 void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_deletion deletion);
+/** Move the record and the key of a worker to another URL. */
+void gv_worker_records_rename(struct gv_mesh *mesh, const char *former, const char *url);
 /** This node lists the worker anew, or with `former` no more: update its source and key. */
 void gv_worker_records_relist(struct gv_mesh *mesh, const char *url,
                               const struct gv_worker *former);
@@ -578,6 +591,8 @@ struct gv_mesh {
     struct gv_operation_reader apply;
     struct gv_listed_workers listed_workers;
     struct gv_listers listers;
+    struct gv_loopback_workers loopback_workers;
+    struct gv_node_hosts hosts;
     struct gv_worker_records worker_records;
     struct gv_saved_workers saved_workers;
     struct gv_model_rules *model_rules; /* owned */

@@ -102,6 +102,25 @@ enum gv_err gv_source_find_only(struct gv_addr *source)
     return GV_OK;
 }
 
+bool gv_source_is_own(const struct gv_addr *addr)
+{
+    struct ifaddrs *list = NULL;
+    bool is_own = gv_addr_is_loopback(addr);
+    if (is_own || getifaddrs(&list) != 0) {
+        return is_own;
+    }
+    for (const struct ifaddrs *at = list; at != NULL && !is_own; at = at->ifa_next) {
+        int family = at->ifa_addr != NULL ? at->ifa_addr->sa_family : AF_UNSPEC;
+        if (family == AF_INET || family == AF_INET6) {
+            struct gv_addr own = gv_net_from_sockaddr(at->ifa_addr);
+            own.port = addr->port;
+            is_own = gv_addr_equal(&own, addr);
+        }
+    }
+    freeifaddrs(list);
+    return is_own;
+}
+
 struct lookup {
     struct gv_loop *loop;
     enum gv_err err;

@@ -6,6 +6,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/http/http_proxy.h"
 #include "grapevine/routing/workers/labels.h"
+#include "grapevine/routing/workers/loopback.h"
 #include <stdio.h>
 
 /* Bounds for the time to live that DNS gives. */
@@ -290,8 +291,11 @@ static enum gv_err describe(struct gv_endpoints *endpoints, const struct gv_work
     memcpy(endpoint->id, worker->id, sizeof endpoint->id);
     const struct gv_provider *provider =
         worker->provider != NULL ? worker->provider->provider : NULL;
-    enum gv_err err =
-        gv_uri_parse(gv_slice_text(provider != NULL ? provider->url : worker->url), &uri);
+    char loopback[GV_WORKER_URL_MAX];
+    endpoint->is_local = worker->is_local;
+    enum gv_err err = gv_uri_parse(provider != NULL ? gv_slice_text(provider->url)
+                                                    : gv_worker_own_url(worker, loopback),
+                                   &uri);
     if (err == GV_OK && provider != NULL) {
         endpoint->provider = worker->provider;
         endpoint->proxy = provider->proxy;
@@ -316,7 +320,8 @@ static enum gv_err make_endpoint(struct gv_endpoints *endpoints, const struct gv
     return GV_OK;
 }
 
-/* The index has belonged to another worker, which is long gone. Errors: GV_EREFUSED a connection to
+/* The index has belonged to another worker, which is long gone, or the worker is now reached in
+ * another way. Errors: GV_EREFUSED a connection to
  * that one is still being made; as describe(). */
 static enum gv_err reuse_endpoint(struct gv_endpoints *endpoints, const struct gv_worker *worker)
 {
@@ -335,21 +340,44 @@ static enum gv_err reuse_endpoint(struct gv_endpoints *endpoints, const struct g
     return err;
 }
 
+static void set_name(struct gv_endpoint *endpoint, const struct gv_uri *named)
+{
+    if (strcmp(named->host, endpoint->name) != 0) {
+        memcpy(endpoint->name, named->host, sizeof endpoint->name);
+        memcpy(endpoint->uri.authority, named->authority, sizeof named->authority);
+        gv_connections_close_idle(endpoint);
+    }
+}
+
+/* An engine that was given on loopback sees the same Host header from every node, and its
+ * certificate is checked against the same name. */
+static void use_loopback_name(struct gv_endpoint *endpoint, const struct gv_worker *worker,
+                              struct gv_slice host)
+{
+    char url[GV_WORKER_URL_MAX];
+    struct gv_uri named;
+    if (!gv_slice_is(host, endpoint->name) && gv_worker_loopback_url(worker, url) &&
+        gv_uri_parse(gv_slice_text(url), &named) == GV_OK) {
+        set_name(endpoint, &named);
+    }
+}
+
 /* An address may pass from one name to another while the endpoint lives. */
 static void update_name(struct gv_endpoint *endpoint, const struct gv_worker *worker)
 {
     struct gv_slice label = gv_worker_label(worker, GV_LABEL_HOST);
+    struct gv_slice loopback = gv_worker_loopback(worker);
     struct gv_uri named;
+    if (label.len == 0 && loopback.len > 0) {
+        use_loopback_name(endpoint, worker, loopback);
+        return;
+    }
     if (gv_slice_is(label.len > 0 ? label : gv_slice_text(endpoint->uri.host), endpoint->name) ||
         gv_uri_parse(gv_slice_text(endpoint->url), &named) != GV_OK) {
         return;
     }
     (void)gv_uri_set_host(&named, label); /* or the host of the URL stays */
-    if (strcmp(named.host, endpoint->name) != 0) {
-        memcpy(endpoint->name, named.host, sizeof endpoint->name);
-        memcpy(endpoint->uri.authority, named.authority, sizeof named.authority);
-        gv_connections_close_idle(endpoint);
-    }
+    set_name(endpoint, &named);
 }
 
 static bool make_room(struct gv_endpoints *endpoints, uint32_t index)
@@ -408,6 +436,9 @@ enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints, const struct gv_work
         err = make_endpoint(endpoints, worker, &endpoints->by_index[worker->index]);
     } else if (strcmp(known->url, worker->url) != 0) {
         err = reuse_endpoint(endpoints, worker);
+    } else if (known->is_local != worker->is_local) {
+        enum gv_err ignored = reuse_endpoint(endpoints, worker);
+        (void)ignored; /* the former address serves until the next call */
     }
     if (err == GV_OK) {
         *endpoint = endpoints->by_index[worker->index];

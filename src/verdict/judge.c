@@ -454,6 +454,19 @@ void gv_judge_conclude(const struct gv_judge *judge, bool has_failures, json_t *
                                                is_saturated, "summary", summary, "alarms", alarms));
 }
 
+/* The node that was asked does not use an engine that serves only its own host. */
+static bool serve_their_own_hosts(const json_t *overview)
+{
+    const json_t *groups = json_object_get(overview, "groups");
+    bool are_ready = gv_json_find(json_object_get(overview, "alarms"), "kind",
+                                  gv_catalogue[GV_FINDING_LOOPBACK_ONLY].kind) != NULL;
+    for (size_t i = 0; are_ready && i < json_array_size(groups); i++) {
+        const json_t *workers = json_object_get(json_array_get(groups, i), "workers");
+        are_ready = count_in_state(workers, "ready") == json_array_size(workers);
+    }
+    return are_ready;
+}
+
 json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
                            size_t failing_count, size_t worker_count)
 {
@@ -472,7 +485,8 @@ json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview,
         }
     }
     json_decref(own);
-    if (text == NULL && (ready_count + failing_count < worker_count || worker_count == 0)) {
+    if (text == NULL && (ready_count + failing_count < worker_count || worker_count == 0) &&
+        !serve_their_own_hosts(overview)) {
         text = json_sprintf("%zu of %zu workers are ready; look at `vinectl workers`", ready_count,
                             worker_count);
     }

@@ -56,6 +56,8 @@ struct gv_probe_events {
     /** The engine of `worker` has reported its run, before the worker becomes ready and at later
      * checks; `run` is all zero if it reports none. Both are borrowed for the call. May be NULL. */
     void (*on_run)(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run);
+    /** Is `worker`, which was given on loopback, ready at the node on its host? May be NULL. */
+    bool (*is_ready_at_its_host)(void *owner, const struct gv_worker *worker);
     /** An engine has lost its cache: send `operation`, borrowed for the call, to the other nodes.
      */
     void (*publish)(void *owner, const struct gv_operation *operation);

@@ -20,6 +20,7 @@
 #include "grapevine/base/addr.h"
 #include "grapevine/base/err.h"
 #include "grapevine/config/config.h"
+#include "grapevine/gossip/engine.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/routing/estimation/load.h"
 #include "grapevine/routing/trie_set/tries.h"
@@ -115,6 +116,18 @@ GV_MUST_USE enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *
 GV_MUST_USE enum gv_err gv_mesh_list_worker(struct gv_mesh *mesh, const struct gv_worker *worker);
 GV_MUST_USE enum gv_err gv_mesh_unlist_worker(struct gv_mesh *mesh, const char *url);
 GV_MUST_USE enum gv_err gv_mesh_publish_list(struct gv_mesh *mesh, uint32_t silent_sources);
+
+/** If an operator adds `worker` with a loopback URL, give it the name and the labels that tie it to
+ * this node's host (routing/workers/loopback.h). Listed workers get them anyway. Any thread. */
+void gv_mesh_name_loopback_worker(struct gv_mesh *mesh, struct gv_worker *worker);
+
+/** Find the first live node on the host of a worker that was given on loopback. false: there is
+ * none, or it is another kind of worker. Any thread. */
+bool gv_mesh_find_host_node(struct gv_mesh *mesh, const struct gv_worker *worker,
+                            char node[GV_NODE_NAME_MAX]);
+
+/** Is such a worker ready at that node, which is another one? Any thread. */
+bool gv_mesh_is_ready_at_its_host(struct gv_mesh *mesh, const struct gv_worker *worker);
 
 /* The reasons for which a worker of the registry is draining. */
 #define GV_MESH_REASON_DRAINED "drained" /* it stays, until an operator undrains or removes it */

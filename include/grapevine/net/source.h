@@ -22,6 +22,9 @@ GV_MUST_USE enum gv_err gv_source_find(const struct gv_addr *towards, struct gv_
  */
 GV_MUST_USE enum gv_err gv_source_find_only(struct gv_addr *source);
 
+/** Is the address, whatever its port, a loopback address or that of an interface of this host? */
+bool gv_source_is_own(const struct gv_addr *addr);
+
 /**
  * Convert `host`, a numeric address or a name to look up, into an address with `port`. IPv4 is
  * preferred. Errors: those of gv_resolve() and of its callback.

@@ -60,6 +60,7 @@ struct gv_endpoint {
     uint32_t addr_count;   /* 0: to be resolved */
     uint32_t addr_at;      /* the one in use; a failed connection moves to the next */
     bool is_secure;        /* https:// */
+    bool is_local;         /* `uri` is the worker's loopback URL */
     bool is_numeric;       /* the URL holds an address, so nothing is resolved */
     bool expects_one_host; /* service discovery does not expand its name; false once warned */
     bool is_resolving;

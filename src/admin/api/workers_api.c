@@ -13,6 +13,8 @@
 #include "grapevine/mesh/view.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/workers/labels.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -105,6 +107,10 @@ json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_
     json_object_set_new(json, "context_tokens", json_integer(worker->context_tokens));
     set_health(json, worker, parts->shared->config);
     set_rank(json, worker);
+    char local_url[GV_WORKER_URL_MAX];
+    if (worker->is_local && gv_worker_loopback_url(worker, local_url)) {
+        json_object_set_new(json, "local_url", json_string(local_url));
+    }
     set_listers(json, parts->mesh, worker);
     if (job != NULL) {
         json_object_set_new(json, "job_status", job);
@@ -176,6 +182,32 @@ static void collect(const struct gv_registry_view *view, const char *id,
     }
 }
 
+/* A worker on this node's loopback interface is also known here by the id of its loopback URL, so
+ * that one command serves on every host. Returns the id that the cluster has for `id`. */
+static const char *resolve_local(const struct gv_registry_view *view, const char *id,
+                                 struct gv_worker *named)
+{
+    const struct gv_worker *known = gv_registry_find(view, gv_slice_text(id));
+    for (uint32_t i = 0; i < view->count && (known == NULL || gv_mesh_is_removed(known)); i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (!worker->is_local || !gv_worker_loopback_url(worker, named->url)) {
+            continue;
+        }
+        gv_worker_identify(named);
+        if (strcmp(named->id, id) == 0) {
+            return worker->id;
+        }
+        named->url[gv_worker_engine_url(named->url).len] = '\0';
+        gv_worker_identify(named);
+        if (strcmp(named->id, id) == 0) {
+            gv_slice_copy_text(gv_worker_engine_url(worker->url), named->url, sizeof named->url);
+            gv_worker_identify(named);
+            return named->id;
+        }
+    }
+    return id;
+}
+
 static void free_selection(const struct gv_admin_parts *parts, struct selection *selection)
 {
     gv_registry_release(parts->shared->registry, selection->view);
@@ -198,6 +230,8 @@ static bool find(const struct gv_admin_parts *parts, const struct gv_admin_reque
         return false;
     }
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
+    struct gv_worker local;
+    id = resolve_local(view, id, &local);
     selection->workers = gv_mem_new(GV_MEM_GENERAL, (view->count + 1) * sizeof *selection->workers);
     const struct gv_worker *found = gv_registry_find(view, gv_slice_text(id));
     if (selection->workers != NULL && found != NULL) {
@@ -324,6 +358,26 @@ static void blank(struct gv_worker *worker)
     worker->by_operator = true;
 }
 
+/* A worker on loopback stays on its host, whichever node replaces it and by whichever URL. */
+static const char *keep_host(const struct gv_worker *old, struct gv_worker *worker)
+{
+    char url[GV_WORKER_URL_MAX];
+    if (!gv_worker_loopback_url(old, url)) {
+        return NULL;
+    }
+    if (strcmp(worker->url, url) == 0) {
+        memcpy(worker->url, old->url, sizeof worker->url);
+    }
+    struct gv_slice host = gv_worker_loopback(old);
+    struct gv_slice owner = gv_worker_label(old, GV_LABEL_OWNER);
+    json_t *marks = json_pack(
+        "{s:{s:s%, s:o?}}", "labels", GV_LABEL_LOOPBACK, host.data, host.len, GV_LABEL_OWNER,
+        owner.len > 0 ? json_stringn((const char *)owner.data, owner.len) : NULL);
+    const char *wrong = marks == NULL ? "out of memory" : gv_worker_spec_read(marks, worker);
+    json_decref(marks);
+    return wrong;
+}
+
 /* Read a complete WorkerSpec. `old` is the worker that it replaces, or NULL. Returns the body, a
  * new reference; NULL: the response is an error. */
 static json_t *read_worker(const struct gv_admin_request *request, const struct gv_worker *old,
@@ -336,6 +390,7 @@ static json_t *read_worker(const struct gv_admin_request *request, const struct 
     blank(worker);
     const char *wrong = gv_worker_spec_read_url(spec, worker);
     wrong = wrong != NULL ? wrong : gv_worker_spec_read(spec, worker);
+    wrong = wrong != NULL || old == NULL ? wrong : keep_host(old, worker);
     if (wrong == NULL && old != NULL && strcmp(worker->url, old->url) != 0) {
         wrong = "field 'url' must be the URL of the worker that is replaced; add another with POST";
     }
@@ -368,6 +423,10 @@ void gv_workers_api_add(const struct gv_admin_parts *parts, const struct gv_admi
     json_t *spec = read_worker(request, NULL, response, &worker);
     if (spec == NULL) {
         return;
+    }
+    if (!is_active(parts, worker.url)) {
+        gv_mesh_name_loopback_worker(parts->mesh, &worker);
+        gv_worker_identify(&worker);
     }
     if (is_active(parts, worker.url)) {
         /* Error WORKER_ALREADY_EXISTS: The URL in `POST /workers` is that of a worker. Remedy:

@@ -16,6 +16,7 @@
 #include "admin/verdict/findings.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -234,10 +235,11 @@ static json_t *worker_json(const struct gv_overview *overview, const struct gv_w
     struct gv_load load = gv_load_get(overview->parts->shared->load, worker->index);
     bool is_ready = worker->state == GV_WORKER_READY;
     json_t *failure = is_ready ? why_failing(overview, worker) : NULL;
+    enum gv_worker_state state =
+        gv_worker_is_loopback_only(worker) ? GV_WORKER_READY : worker->state;
     json_t *json = json_object();
     json_object_set_new(json, "url", gv_dashboard_text(worker->url));
-    json_object_set_new(json, "state",
-                        json_string(failure != NULL ? "failing" : states[worker->state]));
+    json_object_set_new(json, "state", json_string(failure != NULL ? "failing" : states[state]));
     json_object_set_new(json, "reason",
                         failure != NULL ? failure
                                         : gv_dashboard_text(is_ready ? "" : worker->reason));

@@ -20,6 +20,7 @@
 #include "grapevine/proxy/readiness.h"
 #include "grapevine/proxy/recent.h"
 #include "grapevine/routing/health/panic.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <string.h>
 
@@ -127,7 +128,7 @@ static json_t *avoided_json(const struct gv_proxy_shared *shared,
     json_t *urls = json_array();
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (worker->state == GV_WORKER_NOT_READY ||
+        if ((worker->state == GV_WORKER_NOT_READY && !gv_worker_is_loopback_only(worker)) ||
             gv_breakers_state(shared->breakers, worker->index) != GV_BREAKER_CLOSED) {
             json_array_append_new(urls, json_string(worker->url));
         }

@@ -20,4 +20,8 @@ const struct gv_worker *gv_listing_find(const struct gv_registry_view *view, con
 /** Is the URL of the worker, or that of its engine, a key of `workers`? */
 bool gv_listing_has(const json_t *workers, const struct gv_worker *worker);
 
+/** The same, and write the URL under which `workers` has it. */
+bool gv_listing_find_key(const json_t *workers, const struct gv_worker *worker,
+                         char url[GV_WORKER_URL_MAX]);
+
 #endif

@@ -69,12 +69,9 @@ json_t *gv_replacement_find_needed(const json_t *listed, const json_t *wanted,
         }
         is_whole = served[0] != NULL || find_served(listed, wanted, view, served);
         const char *model = is_whole ? find_unserved(worker, served[worker->pool]) : NULL;
-        struct gv_slice url = json_object_get(listed, worker->url) != NULL
-                                  ? gv_slice_text(worker->url)
-                                  : gv_worker_engine_url(worker->url);
-        if (model != NULL) {
-            is_whole = json_object_setn_new(needed, (const char *)url.data, url.len,
-                                            json_string_nocheck(model)) == 0;
+        char url[GV_WORKER_URL_MAX];
+        if (model != NULL && gv_listing_find_key(listed, worker, url)) {
+            is_whole = json_object_set_new(needed, url, json_string_nocheck(model)) == 0;
         }
     }
     for (unsigned pool = 0; pool < GV_POOL_COUNT; pool++) {

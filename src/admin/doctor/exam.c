@@ -5,6 +5,7 @@
 #include "grapevine/api/isolation.h"
 #include "grapevine/api/sample.h"
 #include "grapevine/proxy/retry.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -218,7 +219,8 @@ void gv_exam_set_worker(struct gv_exam_leg *leg, const struct gv_worker *worker)
         gv_connections_close_idle(last); /* or a run would hold a connection to every engine */
     }
     leg->worker = worker;
-    if (worker == NULL || gv_uri_parse(gv_slice_text(worker->url), &leg->uri) != GV_OK) {
+    char url[GV_WORKER_URL_MAX];
+    if (worker == NULL || gv_uri_parse(gv_worker_own_url(worker, url), &leg->uri) != GV_OK) {
         leg->uri = (struct gv_uri){.dp_rank = -1};
     }
 }

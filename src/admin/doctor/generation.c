@@ -9,6 +9,7 @@
 #include "admin/doctor/exam.h"
 #include "grapevine/api/pair.h"
 #include "grapevine/api/sample.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -208,8 +209,10 @@ static void send_with_room(struct gv_exam_leg *leg, uint64_t room, gv_exam_answe
     if (leg != prefill) {
         count += write_rank(prefill, "disagg_prefill_dp_rank", ranks[1], &fields[count]);
     }
+    char host[GV_WORKER_URL_MAX];
+    gv_worker_host_for(prefill->worker, leg_of(exam, GV_POOL_DECODE)->worker->url, host);
     const struct gv_pair_bootstrap bootstrap = {
-        .host = prefill->uri.host,
+        .host = host,
         .port = gv_engine_cache_bootstrap_port(
             gv_load_cache(exam->shared->node->load, prefill->worker->index),
             prefill->worker->bootstrap_port),
@@ -256,10 +259,15 @@ static void send_decode(struct gv_exam *exam, struct gv_slice answer)
 
 static void on_engine_ids(struct gv_exam *exam, const struct gv_http_call_response *response)
 {
+    const struct gv_worker *prefill = leg_of(exam, GV_POOL_PREFILL)->worker;
+    char host[GV_WORKER_URL_MAX];
+    char address[GV_MOONCAKE_ADDRESS_BYTES];
+    gv_worker_host_for(prefill, leg_of(exam, GV_POOL_DECODE)->worker->url, host);
+    gv_pair_mooncake_address(host, prefill->bootstrap_port, address);
     const struct gv_exam_generation *generation = &exam->generation;
     struct gv_buf answer = new_body();
     if (response->status == 200 &&
-        gv_pair_mooncake_answer(generation->transfer_id, generation->service.url, response->body,
+        gv_pair_mooncake_answer(generation->transfer_id, address, response->body,
                                 gv_exam_rank(leg_of(exam, GV_POOL_PREFILL)), &answer) == GV_OK) {
         send_decode(exam, gv_buf_slice(&answer));
     } else {

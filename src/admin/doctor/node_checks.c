@@ -9,6 +9,7 @@
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/routing/health/outlier.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <stdio.h>
 
@@ -39,6 +40,8 @@ static void check_workers(struct gv_load_table *load, const struct gv_registry_v
                                                  : "the node has no key for it");
         } else if (gv_outlier_get(load, worker->index).is_frozen) {
             add(findings, GV_FINDING_FROZEN, worker->url, "");
+        } else if (gv_worker_is_loopback_only(worker)) {
+            add(findings, GV_FINDING_LOOPBACK_ONLY, worker->url, "");
         } else if (worker->state != GV_WORKER_READY) {
             add(findings, GV_FINDING_NOT_READY, worker->url,
                 worker->reason[0] != '\0' ? worker->reason : gv_worker_state_name(worker->state));

@@ -9,6 +9,7 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/health/outlier.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #define ANSWERS_MIN    10      /* of a worker in the window, before anything is concluded */
 #define ERROR_SHARE    0.1     /* of its attempts, as in the alert GrapevineWorkerErrors */
@@ -198,6 +199,7 @@ void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts
         bool lacks[GV_FINDING_COUNT] = {false};
         lacks[GV_FINDING_FROZEN] = worker->state != GV_WORKER_DRAINING &&
                                    gv_outlier_get(parts->shared->load, worker->index).is_frozen;
+        lacks[GV_FINDING_LOOPBACK_ONLY] = gv_worker_is_loopback_only(worker);
         if (worker->state == GV_WORKER_READY) {
             examine(&survey, worker, lacks);
         }

@@ -353,10 +353,10 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
                                  GV_DELETION_PLAIN);
         break;
     case COMMAND_LIST:
-        gv_listed_workers_put(mesh, &((const struct worker_command *)command)->worker);
+        gv_loopback_workers_list(mesh, &((const struct worker_command *)command)->worker);
         break;
     case COMMAND_UNLIST:
-        gv_listed_workers_remove(mesh, ((const struct worker_command *)command)->worker.url);
+        gv_loopback_workers_unlist(mesh, ((const struct worker_command *)command)->worker.url);
         break;
     case COMMAND_PUBLISH_LIST:
         gv_listed_workers_publish(mesh, ((const struct list_command *)command)->silent_sources);

@@ -172,12 +172,12 @@ static void follow_removals(struct gv_mesh *mesh)
  * Nodes of version 0.2.0 remove a discovered worker that they do not list unless its label
  * GV_LABEL_OWNER names a member. */
 
-/* false: the labels have no room for it, and stay as they are. */
-static bool set_owner(char labels[GV_WORKER_LABELS_MAX], const char *node)
+bool gv_listed_workers_set_label(char labels[GV_WORKER_LABELS_MAX], const char *name,
+                                 const char *value)
 {
     char text[GV_WORKER_LABELS_MAX];
-    json_t *object = json_loads(labels, 0, NULL);
-    size_t len = json_object_set_new(object, GV_LABEL_OWNER, json_string(node)) == 0
+    json_t *object = json_loads(labels[0] != '\0' ? labels : "{}", 0, NULL);
+    size_t len = json_object_set_new(object, name, json_string(value)) == 0
                      ? json_dumpb(object, text, sizeof text, JSON_COMPACT | JSON_SORT_KEYS)
                      : 0;
     json_decref(object);
@@ -199,7 +199,8 @@ static void take_over(struct gv_mesh *mesh, const struct gv_worker *worker, stru
     const struct gv_shared_record *known = gv_gossip_find_worker(mesh->gossip, url);
     char labels[GV_WORKER_LABELS_MAX];
     memcpy(labels, worker->labels, sizeof labels);
-    if (known != NULL && !known->deleted && set_owner(labels, mesh->node)) {
+    if (known != NULL && !known->deleted &&
+        gv_listed_workers_set_label(labels, GV_LABEL_OWNER, mesh->node)) {
         Mesh__Worker owned = *known->worker;
         struct gv_shared_record record = {.kind = GV_KIND_WORKER, .key = url, .worker = &owned};
         owned.labels = labels;
@@ -252,7 +253,7 @@ static void write_listed(void *owner, const char *url)
     const struct listed *listed = find(mesh, gv_slice_text(url));
     struct gv_worker worker = listed->worker;
     if (gv_worker_is_discovered(&worker)) {
-        (void)set_owner(worker.labels, mesh->node);
+        (void)gv_listed_workers_set_label(worker.labels, GV_LABEL_OWNER, mesh->node);
     }
     if (!write_ranks(mesh, &worker, listed->description)) {
         gv_worker_records_write_listed(mesh, &worker, listed->description);
@@ -292,6 +293,9 @@ void gv_listed_workers_reconcile(struct gv_mesh *mesh, struct gv_now now)
                                                       mesh->options.config->discovery_settle_ms,
                                                   .write = write_listed,
                                                   .remove = remove_unlisted};
+    if (gv_loopback_workers_follow(mesh, now)) {
+        gv_gossip_publish_list(mesh->gossip, mesh->listed_workers.silent_sources);
+    }
     if (mesh->listed_workers.has_new_removal) {
         follow_removals(mesh);
     }

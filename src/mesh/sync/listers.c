@@ -62,6 +62,16 @@ uint32_t gv_mesh_listers(struct gv_mesh *mesh, const char *url, char (*nodes)[GV
     return count;
 }
 
+bool gv_listers_has(const struct gv_mesh *mesh, const char *node, const char *url)
+{
+    const struct gv_lister *at = mesh->listers.first;
+    while (at != NULL && strcmp(at->node, node) != 0) {
+        at = at->next;
+    }
+    return at != NULL && gv_worker_list_search(at->hashes, at->count,
+                                               gv_worker_list_key(gv_slice_text(url))) >= 0;
+}
+
 /* Withdrawals are suspended as soon as a member lacks a list. Admission waits until the member is
  * known to be old: every node that joins lacks one for a moment, and would release all requests. */
 static void suspend_admission(struct gv_mesh *mesh, bool has_old_member)

@@ -303,6 +303,22 @@ uint32_t gv_mesh_opinions(struct gv_mesh *mesh, struct gv_mesh_opinion *opinions
     return count;
 }
 
+bool gv_mesh_is_ready_at_its_host(struct gv_mesh *mesh, const struct gv_worker *worker)
+{
+    struct gv_remote_state *remote_state = &mesh->remote_state;
+    char node[GV_NODE_NAME_MAX];
+    char text[PAIR_BYTES];
+    if (!gv_mesh_find_host_node(mesh, worker, node)) {
+        return false;
+    }
+    gv_mutex_lock(&remote_state->opinions_lock);
+    const struct gv_mesh_opinion *opinion =
+        gv_map_find(&remote_state->opinions, pair(text, node, gv_slice_text(worker->url)));
+    bool is_ready = opinion != NULL && opinion->state == GV_WORKER_READY;
+    gv_mutex_unlock(&remote_state->opinions_lock);
+    return is_ready;
+}
+
 bool gv_mesh_has_unchecked_worker(struct gv_mesh *mesh)
 {
     struct gv_remote_state *remote_state = &mesh->remote_state;

@@ -51,6 +51,7 @@ void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_
         break;
     case GV_ACTION_READMIT:
         gv_overrides_readmit(mesh, url);
+        gv_loopback_workers_readmit(mesh, url);
         break;
     }
 }

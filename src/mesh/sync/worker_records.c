@@ -107,6 +107,7 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_shared_record *from
         }
     }
     set_source_and_key(mesh, record, &worker);
+    gv_loopback_workers_complete(mesh, &worker);
     if (gv_overrides_has(mesh, GV_KIND_DRAIN, from->key)) {
         worker.state = GV_WORKER_DRAINING;
         memcpy(worker.reason, GV_MESH_REASON_DRAINED, sizeof GV_MESH_REASON_DRAINED);
@@ -388,13 +389,35 @@ void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_del
         return;
     }
     Mesh__Worker rest = MESH__WORKER__INIT;
-    rest.by_operator = known->worker->by_operator || deletion == GV_DELETION_BY_OPERATOR;
+    rest.by_operator = (known->worker->by_operator && deletion != GV_DELETION_RENAMED) ||
+                       deletion == GV_DELETION_BY_OPERATOR;
     rest.pool = known->worker->pool;
     struct gv_shared_record tombstone = {
         .kind = GV_KIND_WORKER, .key = gv_slice_text(url), .deleted = true, .worker = &rest};
     if (put_record(mesh, &tombstone) && deletion != GV_DELETION_ORPHAN) {
         gv_worker_records_forget(mesh, url);
         gv_overrides_set(mesh, GV_KIND_DRAIN, gv_slice_text(url), false);
+    }
+}
+
+void gv_worker_records_rename(struct gv_mesh *mesh, const char *former, const char *url)
+{
+    const struct gv_shared_record *known =
+        gv_gossip_find_worker(mesh->gossip, gv_slice_text(former));
+    const struct record *from = gv_map_find(&mesh->worker_records.by_url, gv_slice_text(former));
+    if (known == NULL || known->deleted || from == NULL) {
+        return;
+    }
+    struct gv_worker worker = {.source = GV_SOURCE_API,
+                               .node_key = from->is_ours ? from->node_key
+                                                         : mesh->worker_records.default_key};
+    read_record(&worker, gv_slice_text(url), known->worker);
+    memcpy(worker.api_key, from->api_key, sizeof worker.api_key);
+    bool is_drained = gv_overrides_has(mesh, GV_KIND_DRAIN, gv_slice_text(former));
+    gv_worker_records_put(mesh, &worker);
+    gv_overrides_set(mesh, GV_KIND_DRAIN, gv_slice_text(url), is_drained);
+    if (gv_gossip_find_engine(mesh->gossip, gv_slice_text(url)) != NULL) {
+        gv_worker_records_delete(mesh, former, GV_DELETION_RENAMED);
     }
 }
 

@@ -4,6 +4,7 @@
 #include "grapevine/api/pair.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/workers/loopback.h"
 #include "grapevine/upstream/http_call.h"
 #include "proxy/request/request_internal.h"
 #include <stdio.h>
@@ -119,12 +120,22 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     free_query(query);
 }
 
-static int32_t bootstrap_port_of(struct gv_request *request)
+/* This node and the decode engine may reach the bootstrap service at different hosts. */
+static void find_addresses(struct gv_request *request, char own[GV_MOONCAKE_ADDRESS_BYTES],
+                           char of_decode[GV_MOONCAKE_ADDRESS_BYTES])
 {
     const struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
     const struct gv_worker *worker =
         gv_registry_find(gv_proxy_view(request->proxy), gv_slice_text(leg->endpoint->url));
-    return worker != NULL ? worker->bootstrap_port : -1;
+    const struct gv_endpoint *decode = request->legs[GV_LEG_DECODE].endpoint;
+    int32_t port = worker != NULL ? worker->bootstrap_port : -1;
+    char host[GV_WORKER_URL_MAX];
+    gv_slice_copy_text(gv_slice_text(leg->endpoint->uri.host), host, sizeof host);
+    gv_pair_mooncake_address(host, port, own);
+    if (worker != NULL) {
+        gv_worker_host_for(worker, decode != NULL ? decode->url : "", host);
+    }
+    gv_pair_mooncake_address(host, port, of_decode);
 }
 
 bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
@@ -140,9 +151,8 @@ bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **hold
         query->request = request;
         query->on_done = on_done;
         query->rank = uri->dp_rank;
-        gv_pair_mooncake_address(uri->host, bootstrap_port_of(request), query->address);
         struct gv_worker service = {.index = leg->worker, .engine = leg->worker};
-        snprintf(service.url, sizeof service.url, "%s", query->address);
+        find_addresses(request, service.url, query->address);
         err = gv_http_client_call(mooncake->client, &(struct gv_http_call_request){
                                                         .worker = &service,
                                                         .method = "GET",

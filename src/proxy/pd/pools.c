@@ -4,6 +4,7 @@
 #include "grapevine/api/pair.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "grapevine/routing/workers/loopback.h"
 #include <stdio.h>
 
 /* ---- the sides of a model ---- */
@@ -12,7 +13,8 @@ static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
                         struct gv_slice model)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->workers[i].pool == pool && gv_worker_serves(&view->workers[i], model)) {
+        if (view->workers[i].pool == pool && gv_worker_serves(&view->workers[i], model) &&
+            !gv_worker_is_loopback_only(&view->workers[i])) {
             return true;
         }
     }

@@ -6,6 +6,7 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/names/names.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "grapevine/routing/workers/loopback.h"
 #include "grapevine/routing/workers/wanted_models.h"
 #include "proxy/pd/pools.h"
 #include <stdio.h>
@@ -115,12 +116,18 @@ static struct gv_slice resolve_alias(const struct gv_registry_view *view,
     return is_alias ? model : name;
 }
 
-/* Is there a worker whose models are not known, and which may therefore serve any name? Draining
- * workers do not count, because their engines are no longer asked for their models. */
+/* The engine of a draining worker is no longer asked for its models, and one that serves only its
+ * own host cannot be. */
+static bool is_in_use(const struct gv_worker *worker)
+{
+    return worker->state != GV_WORKER_DRAINING && !gv_worker_is_loopback_only(worker);
+}
+
+/* Is there a worker whose models are not known, and which may therefore serve any name? */
 static bool has_unknown_models(const struct gv_registry_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->workers[i].model_count == 0 && view->workers[i].state != GV_WORKER_DRAINING) {
+        if (view->workers[i].model_count == 0 && is_in_use(&view->workers[i])) {
             return true;
         }
     }
@@ -155,8 +162,7 @@ static bool is_only_model(const struct gv_proxy_shared *shared, const struct gv_
         bool has_one = gv_worker_has_one_model(worker) ||
                        (worker->model_count > 0 && gv_plan_may_load_adapters(shared) &&
                         gv_engine_find(worker->runtime)->resolves_adapters);
-        if (worker->state != GV_WORKER_DRAINING &&
-            (!has_one || strcmp(worker->models[0], model) != 0)) {
+        if (is_in_use(worker) && (!has_one || strcmp(worker->models[0], model) != 0)) {
             return false;
         }
     }

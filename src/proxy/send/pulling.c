@@ -3,6 +3,7 @@
 
 #include "grapevine/api/pull.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/routing/workers/loopback.h"
 #include "proxy/pd/handover.h"
 
 GV_METRIC(pulls_family, COUNTER, "gv_kv_pulls_total",
@@ -45,12 +46,13 @@ enum gv_err gv_pulling_write(struct gv_request *request, struct gv_buf *object)
     const struct gv_worker *peer = gv_kv_pull_has_source(pull)
                                        ? gv_registry_find_index(request->proxy->view, pull.source)
                                        : NULL;
-    struct gv_uri uri;
-    if (peer == NULL || gv_uri_parse(gv_slice_text(peer->url), &uri) != GV_OK) {
+    char host[GV_WORKER_URL_MAX];
+    if (peer == NULL) {
         return GV_OK;
     }
+    gv_worker_host_for(peer, request->legs[0].endpoint->url, host);
     struct gv_kv_pull_source source = {
-        .host = uri.host,
+        .host = host,
         .port = gv_engine_cache_told(gv_load_cache(request->proxy->shared->load, peer->index))
                     .peer_port};
     gv_random_bytes(&source.id, sizeof source.id);

@@ -7,6 +7,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/splice.h"
+#include "grapevine/routing/workers/loopback.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/send/provider_fields.h"
@@ -186,8 +187,10 @@ static enum gv_err make_pair(struct gv_request *request, const struct gv_worker 
         return GV_ENOMEM;
     }
     gv_random_bytes(rooms, count * sizeof *rooms);
+    char host[GV_WORKER_URL_MAX];
+    gv_worker_host_for(workers[GV_LEG_PREFILL], workers[GV_LEG_DECODE]->url, host);
     struct gv_pair_bootstrap bootstrap = {
-        .host = prefill->endpoint->uri.host,
+        .host = host,
         .port = gv_engine_cache_bootstrap_port(
             gv_load_cache(request->proxy->shared->load, prefill->worker),
             workers[GV_LEG_PREFILL]->bootstrap_port),

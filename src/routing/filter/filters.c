@@ -4,6 +4,7 @@
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "grapevine/routing/workers/labels.h"
+#include "grapevine/routing/workers/loopback.h"
 
 /* A view of thousands of workers does not fit into the caches near the core, so its memory is
  * prefetched: the first part of this many workers ahead, with as much of their URLs. */
@@ -177,7 +178,8 @@ static inline bool serves_model(struct scan *scan, const struct gv_worker *worke
     const struct gv_plan *plan = scan->search.query->plan;
     if (worker->model_count == 0 && !worker->health.is_off && !plan->has_holder) {
         scan->claim = scan->claim == CLAIM_UNKNOWN ? find_claim(&scan->search) : scan->claim;
-        return scan->claim == CLAIM_NONE;
+        /* Its models will never be known here, so a request would wait for it in vain. */
+        return scan->claim == CLAIM_NONE && !gv_worker_is_loopback_only(worker);
     }
     if ((scan->served == NULL || worker->models != scan->served) &&
         !gv_worker_serves(worker, plan->model)) {

@@ -95,6 +95,24 @@ static char *make_spec(const struct context *context, const char *url)
 
 /* ---- all verbs ---- */
 
+/* A loopback URL means the engine on the host of the node that was asked. */
+static void resolve_local(const json_t *list, char url[GV_WORKER_URL_MAX])
+{
+    size_t at;
+    json_t *worker;
+    json_array_foreach(json_object_get(list, "workers"), at, worker)
+    {
+        const char *local = text_of(worker, "local_url");
+        const char *named = text_of(worker, "url");
+        bool is_same = strcmp(local, url) == 0;
+        if (is_same || gv_slice_is(gv_worker_engine_url(local), url)) {
+            (void)gv_slice_copy_text(is_same ? gv_slice_text(named) : gv_worker_engine_url(named),
+                                     url, GV_WORKER_URL_MAX);
+            return;
+        }
+    }
+}
+
 /* Set URL and id from what the user wrote: an id, a URL, or HOST:PORT. */
 static bool identify(const json_t *list, const char *word, struct gv_worker *target)
 {
@@ -170,7 +188,7 @@ static void print_notes(const struct verb *verb, const json_t *list, const json_
 }
 
 static enum outcome change(const struct context *context, const struct verb *verb,
-                           const json_t *list, const struct gv_worker *target)
+                           const json_t *list, struct gv_worker *target)
 {
     const json_t *known = find(list, target->url);
     const char *why = objection(verb, list, known);
@@ -188,6 +206,10 @@ static enum outcome change(const struct context *context, const struct verb *ver
     json_t *answer = ask_to(context, verb->method, path,
                             spec != NULL ? gv_slice_text(spec) : gv_slice_of(NULL, 0), &outcome);
     free(spec);
+    if (is_add(verb) && text_of(answer, "url")[0] != '\0') { /* the node may name it by its host */
+        (void)gv_slice_copy_text(gv_slice_text(text_of(answer, "url")), target->url,
+                                 sizeof target->url);
+    }
     if (answer != NULL && context->no_wait) {
         outcome = members_name_absent(context, answer);
     }
@@ -242,8 +264,12 @@ enum outcome worker_verb(const struct context *context)
     }
     if (!identify(list, context->args[1], &target)) {
         outcome = OUTCOME_USAGE;
-    } else if (verb->method != NULL) {
-        outcome = change(&brief, verb, list, &target);
+    } else {
+        if (!is_add(verb) && find(list, target.url) == NULL) {
+            resolve_local(list, target.url);
+            gv_worker_identify(&target);
+        }
+        outcome = verb->method != NULL ? change(&brief, verb, list, &target) : outcome;
     }
     json_decref(list);
     bool waits = outcome == OUTCOME_OK && (verb->method == NULL || !context->no_wait);

@@ -9,6 +9,7 @@
 #include "vinectl/visible.h"
 
 #include "grapevine/net/loop.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -45,7 +46,8 @@ static void add_worker(struct round *round, const struct answer *answer, const j
 {
     const char *status = text_of(worker, "status");
     const char *reason = text_of(worker, "reason");
-    bool is_reached = strcmp(status, goal == GOAL_READY ? "ready" : "draining") == 0;
+    bool is_reached = strcmp(status, goal == GOAL_READY ? "ready" : "draining") == 0 ||
+                      (goal == GOAL_READY && strcmp(reason, GV_REASON_LOOPBACK_ONLY) == 0);
     if (is_reached || round->is_hopeless) {
         return;
     }

@@ -8,6 +8,7 @@ static void contradicting_options_are_errors(void)
     refuses(FLAGS("--pd-disaggregation", "--prefill", "http://a:1"), "--decode is missing");
     refuses(FLAGS("--pd-disaggregation", "--decode", "http://a:1"), "--prefill is missing");
     refuses(FLAGS("--prefill", "http://a:1"), "--decode is missing");
+    refuses(FLAGS("--loopback-workers", "own"), "neither per-host nor shared");
     refuses(FLAGS("--model-pd-protocol", "m=nixl"), "'m=nixl' is not MODEL=PROTOCOL");
     refuses(FLAGS("--model-pd-protocol", "=vllm"), "'=vllm' is not MODEL=PROTOCOL");
     refuses(FLAGS("--model-pd-protocol", "m=vllm", "m=sglang"), "a second protocol");

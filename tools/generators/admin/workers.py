@@ -71,6 +71,7 @@ WORKER: Members = {
     "added_by_operator": flag("It was added or replaced through this API, and needs no node that lists it."),
     "bootstrap_port": Maybe(nullable(integer("Of a prefill worker: the port that was given."))),
     "engine_bootstrap_port": Maybe(nullable(integer("Of a prefill worker: the port that its engine reports."))),
+    "local_url": Maybe(text("The loopback URL at which this node reaches a worker that is named by its host.")),
     "dp_base_url": Maybe(text("Of a data-parallel rank: the URL of its engine.")),
     "dp_rank": Maybe(integer("Of a data-parallel rank: its number.")),
     "dp_size": Maybe(integer("Of an engine that was asked for by its own id: the number of its ranks.")),

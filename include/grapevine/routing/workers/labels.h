@@ -10,10 +10,11 @@
 #include "grapevine/routing/workers/worker.h"
 
 #define GV_LABEL_DISCOVERY "grapevine/discovery" /* the source: "file", "dns" or "kubernetes" */
-#define GV_LABEL_OWNER     "grapevine/owner"     /* a node whose source lists the worker */
-#define GV_LABEL_HOST      "grapevine/host"    /* for Host and TLS, where the URL has an address */
-#define GV_LABEL_UNREADY   "grapevine/unready" /* "true": discovery reports it as not ready */
-#define GV_LABEL_KV_STORE  "kv_store"          /* the name of its shared KV store, or "off" */
+#define GV_LABEL_OWNER     "grapevine/owner"     /* a node that lists it, or has added it */
+#define GV_LABEL_HOST      "grapevine/host"     /* for Host and TLS, where the URL has an address */
+#define GV_LABEL_UNREADY   "grapevine/unready"  /* "true": discovery reports it as not ready */
+#define GV_LABEL_LOOPBACK  "grapevine/loopback" /* the host that it was given with; loopback.h */
+#define GV_LABEL_KV_STORE  "kv_store"           /* the name of its shared KV store, or "off" */
 
 /* The sources of service discovery. When two list one URL, the first counts. The numbers are bits
  * in messages of the mesh. */

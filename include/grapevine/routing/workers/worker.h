@@ -96,6 +96,7 @@ struct gv_worker {
     uint32_t alias_count; /* so many of the models after the first are other names for it */
     enum gv_worker_source source;
     bool by_operator;       /* added over any node's API, so it stays without flags or discovery */
+    bool is_local;          /* this node reaches it on loopback, not at its URL; see loopback.h */
     int32_t bootstrap_port; /* prefill workers; -1: none */
     int32_t priority;       /* GV_WORKER_PRIORITY_USUAL by default */
     double cost;            /* GV_WORKER_COST_USUAL by default */
