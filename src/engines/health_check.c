@@ -482,8 +482,9 @@ static void hurry(struct gv_health_check *leader, struct gv_health_check *check,
         gv_load_suspect(load, leader->index);
     }
     if (worker != NULL && worker->state != GV_WORKER_READY && now_ms >= check->due_at_ms &&
-        leader->step == GV_HEALTH_CHECK_IDLE && leader->due_at_ms > now_ms) {
-        leader->due_at_ms = now_ms;
+        leader->step == GV_HEALTH_CHECK_IDLE && leader->due_at_ms != 0 &&
+        !gv_health_check_awaits_turn(check, worker)) {
+        leader->due_at_ms = 0;
     }
 }
 
@@ -520,7 +521,8 @@ void gv_health_check_tick(struct gv_health_check *check)
     /* Another worker has listed its models since, so this one may have to be refused now. */
     bool is_outdated = check->lacks_key && worker != NULL && worker->state == GV_WORKER_READY &&
                        check->listed_count != probe->listed_count;
-    if (is_suspected || is_outdated || now_ms >= check->due_at_ms) {
+    if (is_suspected || is_outdated ||
+        (now_ms >= check->due_at_ms && !gv_health_check_awaits_turn(check, worker))) {
         check->probed_at_ms = now_ms;
         check->listed_count = probe->listed_count;
         check->ready_reason = "";

@@ -17,7 +17,7 @@
  * Each file of this folder has one part of it:
  *     probe.c         makes and frees the checks, looks at each on every tick, drains workers
  *     health_check.c  sends the requests in order and reads the answers
- *     health_state.c  counts successes and failures, and sets the worker's state
+ *     health_state.c  counts successes and failures, sets the worker's state, and awaits turns
  *     engine_info.c   draws conclusions from what the engine says about itself
  *     readiness.c     says whether an engine that answers can serve, and what limits its use
  *     slow_question.c asks what a busy engine answers late, without making the round wait
@@ -127,6 +127,7 @@ struct gv_health_check {
     struct gv_probe *probe;       /* borrowed */
     struct gv_endpoint *endpoint; /* borrowed; NULL: its URL is not supported */
     char url[GV_WORKER_URL_MAX];
+    bool is_on_loopback;       /* `url` means another engine on each host */
     uint32_t index;            /* of the worker */
     uint32_t place;            /* where the worker was in the view; looked at first */
     uint64_t sweep;            /* the last one that found the worker in the registry */
@@ -136,7 +137,7 @@ struct gv_health_check {
     uint32_t question;
     bool is_understood; /* the answer to the question before, or none came */
 
-    uint64_t due_at_ms;          /* of the next probe */
+    uint64_t due_at_ms;          /* of the next probe; 0: at once, even out of turn */
     uint64_t probed_at_ms;       /* the last probe was sent */
     uint32_t success_count;      /* in a row */
     uint32_t failure_count;      /* in a row */
@@ -144,6 +145,9 @@ struct gv_health_check {
     uint64_t down_at_ms;         /* from then on the failures are more than a stall; 0: too few */
     uint64_t busy_since_ms;      /* probes time out, other requests are answered; 0: not so */
     bool was_ready;              /* when it was last looked at */
+    bool has_had_opinion;        /* this check, or an earlier one of its worker */
+    uint32_t digest;             /* gv_turns_digest(), as last seen; 0: not yet */
+    uint64_t digest_version;     /* of the registry, when that was last compared */
 
     struct gv_engine_info info;
     struct gv_engine_run last_run; /* at the check before */
@@ -211,6 +215,8 @@ struct gv_probe {
     uint64_t sweep;                      /* grows by one with each tick */
     uint64_t listed_count;               /* how often a worker's first models became known */
     uint64_t swept_at_ms;
+    struct gv_turns turns; /* as of this sweep */
+    uint64_t swept_wall_ms;
     uint64_t running_since_ms;   /* this process has not stood still since */
     struct gv_heard heard[2];    /* the two engines heard last */
     uint32_t first;              /* position in the view where the next sweep starts */
@@ -327,6 +333,16 @@ void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
 /** Mark the check's `worker` as not ready at once if service discovery reports it as unready, or
  * outlier detection has ejected it. */
 void gv_health_check_follow_veto(struct gv_health_check *check, const struct gv_worker *worker);
+
+/** Is it this node's turn to ask the engine of `worker` what is asked every `period_ms`? */
+bool gv_health_check_has_turn(const struct gv_health_check *check, const struct gv_worker *worker,
+                              uint64_t period_ms);
+
+/** Must a probe that is due wait for this node's turn? One that is to confirm a change need not. */
+bool gv_health_check_awaits_turn(struct gv_health_check *check, const struct gv_worker *worker);
+
+/** While nodes take turns, tell the others when the engine has reported other facts. */
+void gv_health_check_follow_digest(struct gv_health_check *check, const struct gv_worker *worker);
 
 /** End this round and send the next probe soon. */
 void gv_health_check_retry(struct gv_health_check *check);

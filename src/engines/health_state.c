@@ -28,6 +28,14 @@ static const char *find_veto(const struct gv_health_check *check, const struct g
                : NULL;
 }
 
+static uint64_t interval_ms(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    return worker != NULL && worker->health.interval_ms > 0
+               ? worker->health.interval_ms
+               : check->probe->shared->config->health_interval_ms;
+}
+
 void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_state state,
                                const char *reason)
 {
@@ -61,23 +69,57 @@ void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_sta
     gv_log(state == GV_WORKER_READY ? GV_LOG_INFO : GV_LOG_WARN, "worker.state",
            GV_STR("worker", check->url), GV_STR("state", gv_worker_state_name(state)),
            GV_STR("pool", gv_pool_name(worker->pool)), GV_STR("reason", reason));
-    probe->events->on_opinion(probe->owner, worker);
+    /* Every node checks a new worker anyway, so a few first opinions are enough. Otherwise each
+     * node of a starting fleet would have to read one of every node about every engine. */
+    if (check->has_had_opinion || gv_health_check_has_turn(check, worker, interval_ms(check))) {
+        probe->events->on_opinion(probe->owner, worker);
+    }
+    check->has_had_opinion = true;
+}
+
+void gv_health_check_follow_digest(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_probe *probe = check->probe;
+    if (!gv_turns_are_taken(probe->turns) || worker->state != GV_WORKER_READY ||
+        check->digest_version == probe->view->version) {
+        return;
+    }
+    check->digest_version = probe->view->version;
+    uint32_t digest = gv_turns_digest(worker);
+    if (digest != check->digest && check->digest != 0) {
+        probe->events->on_digest(probe->owner, worker);
+    }
+    check->digest = digest;
 }
 
 /* ---- when the next probe is due ---- */
-
-static uint64_t interval_ms(struct gv_health_check *check)
-{
-    const struct gv_worker *worker = gv_health_check_worker(check);
-    return worker != NULL && worker->health.interval_ms > 0
-               ? worker->health.interval_ms
-               : check->probe->shared->config->health_interval_ms;
-}
 
 static uint64_t retry_ms(struct gv_health_check *check)
 {
     uint64_t interval = interval_ms(check);
     return interval < RETRY_MS ? interval : RETRY_MS;
+}
+
+/* No other node may be able to reach an engine on this node's loopback interface. */
+bool gv_health_check_has_turn(const struct gv_health_check *check, const struct gv_worker *worker,
+                              uint64_t period_ms)
+{
+    const struct gv_probe *probe = check->probe;
+    return gv_turns_is_own(probe->turns, worker->url, period_ms, probe->swept_wall_ms) ||
+           worker->is_local || check->is_on_loopback;
+}
+
+bool gv_health_check_awaits_turn(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    if (!gv_turns_are_taken(check->probe->turns) || worker == NULL ||
+        worker->state == GV_WORKER_PENDING || check->due_at_ms == 0) {
+        return false;
+    }
+    bool is_ready = worker->state == GV_WORKER_READY;
+    bool is_changing = is_ready ? check->failure_count > 0 || check->busy_since_ms != 0
+                                : check->success_count > 0 && find_veto(check, worker) == NULL;
+    return !is_changing && !gv_health_check_has_turn(
+                               check, worker, is_ready ? interval_ms(check) : retry_ms(check));
 }
 
 static void end_round(struct gv_health_check *check, uint64_t wait_ms)

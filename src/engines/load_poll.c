@@ -5,6 +5,8 @@
  * another node received comes through the mesh and postpones this node's next poll. So the node
  * that is due first polls, and another one takes over when it is gone. An engine with ranks is
  * polled once for all of them, by the check of its first ready rank.
+ * In a large cluster many nodes would be due before the first report reached them, so only those
+ * whose turn it is may poll.
  * Ollama reports no load, so each node asks it for its loaded models instead.
  *
  * Requests that an engine has beyond those of the cluster came from elsewhere: they are "foreign".
@@ -283,7 +285,7 @@ void gv_load_poll_hurry(struct gv_health_check *check, uint64_t at_ms, uint64_t 
 }
 
 /* Also postpones the poll when another node has polled in time. */
-static bool is_due(struct gv_health_check *check, uint64_t now_ms)
+static bool is_due(struct gv_health_check *check, const struct gv_worker *worker, uint64_t now_ms)
 {
     struct gv_load_poll *poll = &check->load_poll;
     struct gv_load_report last;
@@ -295,7 +297,7 @@ static bool is_due(struct gv_health_check *check, uint64_t now_ms)
         poll->due_at_ms = last.at_ms + interval_ms(check) + spread_ms(interval_ms(check));
         return false;
     }
-    return true;
+    return gv_health_check_has_turn(check, worker, interval_ms(check));
 }
 
 /* Would a poll keep an engine awake that has no requests from this cluster or from elsewhere? */
@@ -330,7 +332,7 @@ void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *wo
     count_streams(check);
     if (interval_ms(check) == 0 || poll->call != NULL || !is_polled(check, worker) ||
         check->endpoint == NULL || check->probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
-        !(poll->is_hurried || is_due(check, now_ms)) || find_poller(check) != check ||
+        !(poll->is_hurried || is_due(check, worker, now_ms)) || find_poller(check) != check ||
         is_left_to_sleep(check, now_ms)) {
         return;
     }

@@ -110,7 +110,9 @@ static bool has_cause(const struct gv_health_check *check, const struct gv_worke
         poll->engine->ignores_model_name) {
         return true;
     }
-    return check->listing == GV_LISTING_FAILED || refused_at_ms > check->models_asked_at_ms ||
+    return (check->listing == GV_LISTING_FAILED &&
+            gv_health_check_has_turn(check, worker, GV_ACTIVITY_MODELS_AGE_MS)) ||
+           refused_at_ms > check->models_asked_at_ms ||
            gv_activity_model_missed_at(activity) > check->models_asked_at_ms;
 }
 

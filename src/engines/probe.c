@@ -9,6 +9,7 @@
 #include "grapevine/net/timer.h"
 #include "grapevine/routing/estimation/measurements.h"
 #include "grapevine/routing/workers/departed_models.h"
+#include "grapevine/routing/workers/loopback.h"
 #include <string.h>
 
 #define TICK_MS      100u
@@ -46,6 +47,7 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
     if (probe->had_check[worker->index]) {
         gv_measurements_reset(probe->shared->load, worker->index);
     }
+    check->has_had_opinion = probe->had_check[worker->index];
     probe->had_check[worker->index] = true;
     gv_breakers_reset(probe->shared->breakers, worker->index);
     gv_pairings_reset(gv_breakers_pairings(probe->shared->breakers), worker->engine);
@@ -53,6 +55,7 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
         gv_activity_reset(probe->shared->activity, worker->index);
     }
     memcpy(check->url, worker->url, sizeof check->url);
+    check->is_on_loopback = gv_host_is_loopback(gv_url_host(worker->url));
     check->learns_models = worker->model_count == 0;
     check->learns_runtime = worker->runtime[0] == '\0';
     gv_list_init(&check->link);
@@ -80,6 +83,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
     gv_health_check_tick(check);
     worker = gv_health_check_worker(check);
     if (worker != NULL) {
+        gv_health_check_follow_digest(check, worker);
         gv_model_refresh_tick(check, worker);
         gv_sleep_watch_tick(check, worker);
         gv_load_poll_tick(check, worker);
@@ -130,6 +134,10 @@ static void on_tick(void *owner)
     /* A reference of its own: checks replace probe->view when the registry has changed. */
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     probe->sweep += 1;
+    if (probe->events->get_turns != NULL) {
+        probe->turns = probe->events->get_turns(probe->owner);
+        probe->swept_wall_ms = gv_clock_wall_ms();
+    }
     gv_departed_models_tick(gv_registry_departed_models(registry), now_ms,
                             probe->shared->config->model_memory_ms);
     gv_silence_checks_begin(probe, view, now_ms);

@@ -154,7 +154,21 @@ static bool is_ready_at_its_host(void *owner, const struct gv_worker *worker)
     return gv_mesh_is_ready_at_its_host(node->mesh, worker);
 }
 
-const struct gv_probe_events gv_node_probe_events = {.is_ready_at_its_host = is_ready_at_its_host,
+static void on_digest(void *owner, const struct gv_worker *worker)
+{
+    struct gv_node *node = owner;
+    gv_mesh_publish_digest(node->mesh, worker->url);
+}
+
+static struct gv_turns get_turns(void *owner)
+{
+    struct gv_node *node = owner;
+    return gv_mesh_turns(node->mesh);
+}
+
+const struct gv_probe_events gv_node_probe_events = {.get_turns = get_turns,
+                                                     .on_digest = on_digest,
+                                                     .is_ready_at_its_host = is_ready_at_its_host,
                                                      .on_opinion = on_opinion,
                                                      .on_ranks = on_ranks,
                                                      .on_run = on_run,

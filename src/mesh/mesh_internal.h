@@ -408,11 +408,15 @@ struct gv_remote_state {
     struct gv_load_prompts *prompts; /* owned; the other nodes' sums together, by worker index */
     struct gv_mutex opinions_lock;   /* held by this thread to write, by others to read */
     struct gv_map opinions;          /* "node\nurl" -> struct gv_mesh_opinion; owned */
+    struct gv_turns turns;           /* guarded by the same lock */
     bool is_open;
 };
 
 GV_MUST_USE enum gv_err gv_remote_state_open(struct gv_mesh *mesh);
 void gv_remote_state_free(struct gv_mesh *mesh);
+void gv_remote_state_publish_digest(struct gv_mesh *mesh, const char *url);
+/** Update gv_mesh_turns() from the view. */
+void gv_remote_state_count_turns(struct gv_mesh *mesh);
 /** The worker was removed: forget all opinions of it. */
 void gv_remote_state_remove_worker(struct gv_mesh *mesh, struct gv_slice url);
 /** Forget the loads that other nodes report of these workers; `is_gone` has `end` elements. */

@@ -15,6 +15,8 @@
  * An engine that has restarted has lost its KV cache. Its watermark is then raised and published.
  * Ready engines are asked for their load every --load-monitor-interval, by one node of the cluster.
  *
+ * In a large cluster the nodes take turns at these routine requests (routing/health/check_turns.h).
+ *
  * A DRAINING worker is not checked, since its engine may be stopped.
  *
  * Thread: the service loop, for all functions and callbacks.
@@ -28,6 +30,7 @@
 #include "grapevine/routing/estimation/load.h"
 #include "grapevine/routing/health/activity.h"
 #include "grapevine/routing/health/breakers.h"
+#include "grapevine/routing/health/check_turns.h"
 #include "grapevine/routing/trie_set/tries.h"
 #include "grapevine/routing/workers/registry.h"
 
@@ -58,6 +61,10 @@ struct gv_probe_events {
     void (*on_run)(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run);
     /** Is `worker`, which was given on loopback, ready at the node on its host? May be NULL. */
     bool (*is_ready_at_its_host)(void *owner, const struct gv_worker *worker);
+    /** This node's place among the live ones. NULL: it is alone. */
+    struct gv_turns (*get_turns)(void *owner);
+    /** While nodes take turns: the gv_turns_digest() of `worker` has changed. */
+    void (*on_digest)(void *owner, const struct gv_worker *worker);
     /** An engine has lost its cache: send `operation`, borrowed for the call, to the other nodes.
      */
     void (*publish)(void *owner, const struct gv_operation *operation);

@@ -23,6 +23,7 @@
 #include "grapevine/gossip/engine.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/health/check_turns.h"
 #include "grapevine/routing/trie_set/tries.h"
 #include "grapevine/routing/workers/registry.h"
 
@@ -192,6 +193,12 @@ GV_MUST_USE enum gv_err gv_mesh_set_providers(struct gv_mesh *mesh, struct gv_pr
 /** Publish this node's opinion of a worker's health. Any thread; dropped when too much waits. */
 void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_state state,
                         const char *reason);
+
+/** Publish the gv_turns_digest() of a worker. Any thread; dropped when too much waits. */
+void gv_mesh_publish_digest(struct gv_mesh *mesh, const char *url);
+
+/** This node's place among the live ones, for its turns at health checks. Any thread. */
+struct gv_turns gv_mesh_turns(struct gv_mesh *mesh);
 
 /** Announce whether this node takes requests. Any thread. */
 void gv_mesh_set_ready(struct gv_mesh *mesh, bool ready);

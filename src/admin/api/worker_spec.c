@@ -12,6 +12,8 @@
 #include "grapevine/config/option.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/routing/workers/kv_ports.h"
+#include "grapevine/routing/workers/labels.h"
+#include "grapevine/routing/workers/loopback.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -390,4 +392,23 @@ void gv_worker_spec_log(const char *url, const json_t *warnings)
         gv_log(GV_LOG_WARN, "worker.field_ignored", GV_STR("worker", url),
                GV_STR("why", json_string_value(json_array_get(warnings, i))));
     }
+}
+
+const char *gv_worker_spec_keep_host(const struct gv_worker *old, struct gv_worker *worker)
+{
+    char url[GV_WORKER_URL_MAX];
+    if (!gv_worker_loopback_url(old, url)) {
+        return NULL;
+    }
+    if (strcmp(worker->url, url) == 0) {
+        memcpy(worker->url, old->url, sizeof worker->url);
+    }
+    struct gv_slice host = gv_worker_loopback(old);
+    struct gv_slice owner = gv_worker_label(old, GV_LABEL_OWNER);
+    json_t *marks = json_pack(
+        "{s:{s:s%, s:o?}}", "labels", GV_LABEL_LOOPBACK, host.data, host.len, GV_LABEL_OWNER,
+        owner.len > 0 ? json_stringn((const char *)owner.data, owner.len) : NULL);
+    const char *wrong = marks == NULL ? "out of memory" : gv_worker_spec_read(marks, worker);
+    json_decref(marks);
+    return wrong;
 }

@@ -27,4 +27,8 @@ const char *gv_worker_spec_read(const json_t *spec, struct gv_worker *worker);
 json_t *gv_worker_spec_warnings(json_t *spec);
 void gv_worker_spec_log(const char *url, const json_t *warnings);
 
+/** `worker` is to replace `old`. If that was given on loopback, keep it on its host, whichever node
+ * replaces it and by whichever of its URLs. Returns what is wrong (static), or NULL. */
+const char *gv_worker_spec_keep_host(const struct gv_worker *old, struct gv_worker *worker);
+
 #endif

@@ -13,7 +13,6 @@
 #include "grapevine/mesh/view.h"
 
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/workers/labels.h"
 #include "grapevine/routing/workers/loopback.h"
 
 #include <stdio.h>
@@ -358,26 +357,6 @@ static void blank(struct gv_worker *worker)
     worker->by_operator = true;
 }
 
-/* A worker on loopback stays on its host, whichever node replaces it and by whichever URL. */
-static const char *keep_host(const struct gv_worker *old, struct gv_worker *worker)
-{
-    char url[GV_WORKER_URL_MAX];
-    if (!gv_worker_loopback_url(old, url)) {
-        return NULL;
-    }
-    if (strcmp(worker->url, url) == 0) {
-        memcpy(worker->url, old->url, sizeof worker->url);
-    }
-    struct gv_slice host = gv_worker_loopback(old);
-    struct gv_slice owner = gv_worker_label(old, GV_LABEL_OWNER);
-    json_t *marks = json_pack(
-        "{s:{s:s%, s:o?}}", "labels", GV_LABEL_LOOPBACK, host.data, host.len, GV_LABEL_OWNER,
-        owner.len > 0 ? json_stringn((const char *)owner.data, owner.len) : NULL);
-    const char *wrong = marks == NULL ? "out of memory" : gv_worker_spec_read(marks, worker);
-    json_decref(marks);
-    return wrong;
-}
-
 /* Read a complete WorkerSpec. `old` is the worker that it replaces, or NULL. Returns the body, a
  * new reference; NULL: the response is an error. */
 static json_t *read_worker(const struct gv_admin_request *request, const struct gv_worker *old,
@@ -390,7 +369,7 @@ static json_t *read_worker(const struct gv_admin_request *request, const struct 
     blank(worker);
     const char *wrong = gv_worker_spec_read_url(spec, worker);
     wrong = wrong != NULL ? wrong : gv_worker_spec_read(spec, worker);
-    wrong = wrong != NULL || old == NULL ? wrong : keep_host(old, worker);
+    wrong = wrong != NULL || old == NULL ? wrong : gv_worker_spec_keep_host(old, worker);
     if (wrong == NULL && old != NULL && strcmp(worker->url, old->url) != 0) {
         wrong = "field 'url' must be the URL of the worker that is replaced; add another with POST";
     }

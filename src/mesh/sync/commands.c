@@ -31,6 +31,7 @@ enum command_kind {
     COMMAND_RATE_LIMITER,
     COMMAND_PROVIDERS,
     COMMAND_HEALTH,
+    COMMAND_DIGEST,
     COMMAND_SETTING,
     COMMAND_RULES,
     COMMAND_FORGET,
@@ -271,6 +272,11 @@ void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_st
     (void)post(mesh, command);
 }
 
+void gv_mesh_publish_digest(struct gv_mesh *mesh, const char *url)
+{
+    (void)post_url(mesh, COMMAND_DIGEST, url, GV_ACTION_REMOVE);
+}
+
 enum gv_err gv_mesh_put_setting(struct gv_mesh *mesh, const char *name, const char *value)
 {
     struct gv_slice given = gv_slice_text(value == NULL ? "" : value);
@@ -378,6 +384,9 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         break;
     case COMMAND_HEALTH:
         set_health(mesh, command);
+        break;
+    case COMMAND_DIGEST:
+        gv_remote_state_publish_digest(mesh, ((const struct worker_command *)command)->worker.url);
         break;
     case COMMAND_SETTING: {
         const struct setting_command *setting = command;

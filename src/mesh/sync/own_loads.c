@@ -13,9 +13,14 @@
 #include "mesh/sync/residency_sync.h"
 
 /* What nodes of earlier versions evict by, if this node decides for them: a share of at most all.
- * 0: not to be sent. Full trust is what they assume, so it is only sent to replace a lower one. */
+ * 0: not to be sent. Full trust is what they assume, so it is only sent to replace a lower one.
+ * Only version 0.1.0 reads it, and it would be a record of every node about every idle engine, so a
+ * large cluster without such a member does without. */
 static uint32_t trust_to_publish(const struct gv_mesh *mesh, uint32_t index)
 {
+    if (gv_turns_are_taken(mesh->remote_state.turns) && !mesh->listers.has_old_member) {
+        return 0;
+    }
     uint32_t permille = gv_load_belief(mesh->options.load, index).trust_permille;
     permille = permille < GV_TRUST_FULL ? permille : GV_TRUST_FULL;
     bool is_lowered = permille < GV_TRUST_FULL || mesh->own_loads.published[index].trust > 0;

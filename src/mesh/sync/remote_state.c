@@ -249,12 +249,20 @@ static enum gv_err put_opinion(struct gv_remote_state *remote_state, struct gv_s
 }
 
 /* Each node judges for itself, but does so now: the other one may have seen what only a poll of the
- * load shows, such as an engine that has fallen asleep. */
-static void check_soon(struct gv_mesh *mesh, struct gv_slice url)
+ * load shows, such as an engine that has fallen asleep. While nodes take turns, that holds for
+ * every difference, since this node's next routine check may be far off. */
+static void check_soon(struct gv_mesh *mesh, struct gv_slice url, const Mesh__Health *from,
+                       bool is_new)
 {
     const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
     const struct gv_worker *worker = gv_registry_find(view, url);
-    if (worker != NULL && worker->state == GV_WORKER_READY) {
+    enum gv_worker_state own = worker != NULL ? worker->state : GV_WORKER_PENDING;
+    bool is_ready_there = from->state == MESH__WORKER_STATE__READY;
+    bool has_fallen =
+        is_new && own == GV_WORKER_READY && from->state == MESH__WORKER_STATE__NOT_READY;
+    bool differs = is_ready_there ? own == GV_WORKER_NOT_READY || own == GV_WORKER_REFUSED
+                                  : own == GV_WORKER_READY;
+    if (has_fallen || (differs && gv_turns_are_taken(mesh->remote_state.turns))) {
         gv_load_suspect(mesh->options.load, worker->index);
     }
     gv_registry_release(mesh->options.registry, view);
@@ -274,10 +282,7 @@ void gv_mesh_on_health(struct gv_mesh *mesh, const char *node, const struct gv_n
         return;
     }
     const struct gv_mesh_opinion *known = gv_map_find(&remote_state->opinions, key);
-    if (from->state == MESH__WORKER_STATE__NOT_READY &&
-        (known == NULL || known->since_ms != from->since_ms)) {
-        check_soon(mesh, record->key);
-    }
+    check_soon(mesh, record->key, from, known == NULL || known->since_ms != from->since_ms);
     struct gv_mesh_opinion opinion = {.state = (enum gv_worker_state)from->state,
                                       .since_ms = from->since_ms};
     gv_slice_copy_text(gv_slice_text(node), opinion.node, sizeof opinion.node);
@@ -336,6 +341,59 @@ bool gv_mesh_has_unchecked_worker(struct gv_mesh *mesh)
     gv_mutex_unlock(&remote_state->opinions_lock);
     gv_registry_release(mesh->options.registry, view);
     return has_one;
+}
+
+/* ---- turns at health checks ---- */
+
+void gv_remote_state_publish_digest(struct gv_mesh *mesh, const char *url)
+{
+    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(url));
+    Mesh__EngineDigest value = MESH__ENGINE_DIGEST__INIT;
+    value.digest = worker != NULL && !gv_mesh_is_removed(worker) ? gv_turns_digest(worker) : 0;
+    gv_registry_release(mesh->options.registry, view);
+    struct gv_node_record record = {
+        .kind = GV_KIND_ENGINE_DIGEST, .key = gv_slice_text(url), .engine_digest = &value};
+    gv_gossip_put_own(mesh->gossip, &record, gv_mesh_now());
+}
+
+void gv_mesh_on_engine_digest(struct gv_mesh *mesh, const char *node,
+                              const struct gv_node_record *record)
+{
+    (void)node;
+    uint32_t digest = record->engine_digest->digest;
+    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+    const struct gv_worker *worker = gv_registry_find(view, record->key);
+    if (digest != 0 && worker != NULL && worker->state == GV_WORKER_READY &&
+        digest != gv_turns_digest(worker)) {
+        gv_load_suspect(mesh->options.load, worker->index);
+    }
+    gv_registry_release(mesh->options.registry, view);
+}
+
+/* A member without an address is an observer, which checks nothing. */
+void gv_remote_state_count_turns(struct gv_mesh *mesh)
+{
+    const struct gv_mesh_view *view = gv_view_last(mesh);
+    struct gv_turns turns = {.count = 0};
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        const struct gv_member *member = &view->members[i];
+        if (member->status <= GV_MEMBER_SUSPECT && member->gossip_addr.family != 0) {
+            turns.place += strcmp(member->name, mesh->node) < 0;
+            turns.count += 1;
+        }
+    }
+    gv_mutex_lock(&mesh->remote_state.opinions_lock);
+    mesh->remote_state.turns = turns;
+    gv_mutex_unlock(&mesh->remote_state.opinions_lock);
+}
+
+struct gv_turns gv_mesh_turns(struct gv_mesh *mesh)
+{
+    gv_mutex_lock(&mesh->remote_state.opinions_lock);
+    struct gv_turns turns = mesh->remote_state.turns;
+    gv_mutex_unlock(&mesh->remote_state.opinions_lock);
+    return turns;
 }
 
 /* ---- workers that are gone ---- */

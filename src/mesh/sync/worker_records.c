@@ -233,6 +233,8 @@ void gv_worker_records_withdraw_opinions(struct gv_mesh *mesh)
         if (record->has_stale_opinion) {
             struct gv_node_record none = {.kind = GV_KIND_HEALTH, .key = url};
             gv_gossip_put_own(mesh->gossip, &none, gv_mesh_now());
+            none.kind = GV_KIND_ENGINE_DIGEST;
+            gv_gossip_put_own(mesh->gossip, &none, gv_mesh_now());
             record->has_stale_opinion = false;
         }
     }
