@@ -57,6 +57,8 @@ static void one_command_line_on_four_hosts_makes_four_workers(void)
     CU_ASSERT_EQUAL(count_workers(2, "10.77.0.3", "local_url", BARE), 1);
     CU_ASSERT_EQUAL(count_workers(2, "", "local_url", ""), 1);
     GV_AWAIT_THAT(gv_hosts_vinectl(&fleet, 1, "status", NULL), ==, 0);
+    GV_AWAIT_THAT(gv_hosts_vinectl(&fleet, 1, "diff", NULL), ==, 0);
+    CU_ASSERT_FALSE(gv_hosts_vinectl_said("DIFFERS"));
     gv_hosts_close(&fleet);
 }
 

@@ -38,7 +38,9 @@ static void read_listed(json_t *value, const json_t *answer)
             is_listed = json_equal(json_array_get(listers, i), json_object_get(answer, "node"));
         }
         if (is_listed) {
-            gv_differences_add_text(value, json_string(text_of(worker, "url")));
+            /* Nodes that each list their own host's engine at one loopback URL do not differ. */
+            const char *member = text_of(worker, "local_url")[0] != '\0' ? "local_url" : "url";
+            gv_differences_add_text(value, json_string(text_of(worker, member)));
         }
     }
 }
