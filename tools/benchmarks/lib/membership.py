@@ -33,6 +33,27 @@ def isolate_hosts() -> None:
     shell("mount --make-rprivate /; mkdir -p /run/netns; mount -t tmpfs none /run/netns")
 
 
+def connect_hosts(tag: str, addresses: Sequence[str], knows_neighbors: bool = False) -> None:
+    """Make a host, named by `tag` and its number, for each address, behind the bridge TAGlan.
+
+    All namespaces share the kernel's 1,024 places for learned neighbors, so over 30 hosts need `knows_neighbors`."""
+    macs = [f"02:00:00:00:00:{number:02x}" for number in range(len(addresses))]
+    shell(f"ip link add {tag}lan type bridge forward_delay 0; ip link set {tag}lan up")
+    for number, address in enumerate(addresses):
+        host = f"{tag}{number}"
+        neighbors = "".join(
+            f"neigh add {other} lladdr {mac} dev eth0 nud permanent\n"
+            for other, mac in zip(addresses, macs, strict=True)
+            if knows_neighbors
+        )
+        shell(
+            f"ip netns add {host}; ip link add h{host} type veth peer name eth0 address {macs[number]} netns {host}; "
+            f"ip link set h{host} master {tag}lan up; ip -n {host} link set lo up; "
+            f"ip -n {host} addr add {address}/24 dev eth0; ip -n {host} link set eth0 up; "
+            f"printf '{neighbors}' | ip -n {host} -batch -"
+        )
+
+
 class Cluster:
     def __init__(self, group: Processes, kind: str, count: int) -> None:
         self.kind, self._group, self._tag = kind, group, kind[0]
@@ -45,15 +66,8 @@ class Cluster:
         self._key = str(group.folder / "mesh.keys") if kind == "grapevine" else output_of("serf", "keygen").strip()
         if kind == "grapevine":
             output_of(BIN / "vinectl", "keys", "generate", self._key)
-        for bridge in (f"{self._tag}lan", f"{self._tag}off"):
-            shell(f"ip link add {bridge} type bridge forward_delay 0; ip link set {bridge} up")
-        for number, address in enumerate(self._addresses):
-            host = f"{self._tag}{number}"
-            shell(
-                f"ip netns add {host}; ip link add h{host} type veth peer name eth0 netns {host}; "
-                f"ip link set h{host} master {self._tag}lan up; ip -n {host} link set lo up; "
-                f"ip -n {host} addr add {address}/24 dev eth0; ip -n {host} link set eth0 up"
-            )
+        shell(f"ip link add {self._tag}off type bridge forward_delay 0; ip link set {self._tag}off up")
+        connect_hosts(self._tag, self._addresses)
 
     def set_cable(self, number: int, state: str) -> None:
         """`state` is "up" or "down"."""
