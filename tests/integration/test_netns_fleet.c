@@ -210,6 +210,25 @@ static void a_restart_keeps_the_name_and_a_new_address_changes_it(void)
     gv_hosts_close(&fleet);
 }
 
+/* The first node is its own only seed, so it starts alone and lists the loopback URL at first. */
+static void a_restart_of_the_seed_keeps_its_worker_and_the_drain(void)
+{
+    open_fleet(3, EXPOSED, LOCAL);
+    await_workers(BY_ADDRESS, 3);
+    CU_ASSERT_EQUAL(vinectl_workers(0, "drain", BARE), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&fleet.nodes[0].process), 0);
+    gv_lan_cut(&fleet.lan, 0, true);
+    start_node(0, LOCAL);
+    GV_AWAIT_THAT(count_workers(0, BARE, "status", "ready"), ==, 1);
+    gv_lan_cut(&fleet.lan, 0, false);
+    CU_ASSERT_TRUE(gv_process_await(&fleet.nodes[0].process, "worker.renamed", NULL, 0));
+    for (size_t i = 0; i < 3; i++) {
+        GV_AWAIT_THAT(count_workers(i, BARE, "url", ""), ==, 0);
+        GV_AWAIT_THAT(count_workers(i, "10.77.0.1", "reason", "drained"), ==, 1);
+    }
+    gv_hosts_close(&fleet);
+}
+
 static void a_host_that_is_cut_off_serves_with_its_own_engine(void)
 {
     open_fleet(3, EXPOSED, ARGS("--worker-urls", BARE, "--discovery-settle-secs", "1"));
@@ -363,6 +382,7 @@ GV_VIRTUAL_SUITE("integration/netns_fleet",
                  GV_CASE(an_engine_that_listens_only_on_loopback_serves_its_host_and_is_reported),
                  GV_CASE(a_dead_host_takes_only_its_own_engine_away),
                  GV_CASE(a_restart_keeps_the_name_and_a_new_address_changes_it),
+                 GV_CASE(a_restart_of_the_seed_keeps_its_worker_and_the_drain),
                  GV_CASE(a_host_that_is_cut_off_serves_with_its_own_engine),
                  GV_CASE(a_worker_that_is_added_over_the_api_belongs_to_the_host_of_that_node),
                  GV_CASE(a_drain_of_the_loopback_url_is_not_lost_by_a_new_name),

@@ -123,11 +123,20 @@ void gv_listed_workers_remove(struct gv_mesh *mesh, const char *url)
     }
 }
 
+/* A list whose names may yet change says that it is incomplete. A seed that restarts is alone at
+ * first, and the others would take its list for a withdrawal of the worker that they know. */
+static void publish(struct gv_mesh *mesh)
+{
+    gv_gossip_publish_list(mesh->gossip, mesh->loopback_workers.is_provisional
+                                             ? GV_DISCOVERY_ALL
+                                             : mesh->listed_workers.silent_sources);
+}
+
 void gv_listed_workers_publish(struct gv_mesh *mesh, uint32_t silent_sources)
 {
     mesh->listed_workers.silent_sources = silent_sources;
     gv_map_shrink(&mesh->listed_workers.by_url);
-    gv_gossip_publish_list(mesh->gossip, silent_sources);
+    publish(mesh);
     gv_listed_workers_reconcile(mesh, gv_mesh_now());
 }
 
@@ -161,7 +170,7 @@ static void follow_removals(struct gv_mesh *mesh)
         if (gv_overrides_is_removed(mesh, listed->worker.url) != listed->is_left_out) {
             listed->since_wall_ms = gv_clock_wall_ms();
             tell_engine(mesh, listed);
-            gv_gossip_publish_list(mesh->gossip, own->silent_sources);
+            publish(mesh);
         }
     }
     own->has_new_removal = false;
@@ -294,7 +303,7 @@ void gv_listed_workers_reconcile(struct gv_mesh *mesh, struct gv_now now)
                                                   .write = write_listed,
                                                   .remove = remove_unlisted};
     if (gv_loopback_workers_follow(mesh, now)) {
-        gv_gossip_publish_list(mesh->gossip, mesh->listed_workers.silent_sources);
+        publish(mesh);
     }
     if (mesh->listed_workers.has_new_removal) {
         follow_removals(mesh);

@@ -383,7 +383,9 @@ bool gv_loopback_workers_follow(struct gv_mesh *mesh, struct gv_now now)
         find_shared_ports(mesh);
         complete_again(mesh);
     }
-    bool has_new_list = false;
+    bool is_provisional = own->by_url.count > 0 && !mesh->hosts.has_seen_peer;
+    bool has_new_list = is_provisional != own->is_provisional;
+    own->is_provisional = is_provisional;
     for (size_t at = 0; gv_map_next(&own->by_url, &at, &url, &given);) {
         has_new_list = follow_given(mesh, given) || has_new_list;
     }

@@ -147,6 +147,7 @@ void gv_node_hosts_follow(struct gv_mesh *mesh, struct gv_now now)
     if (!has_several && mesh->synced && now.now_ms >= hosts->look_at_ms) {
         hosts->look_at_ms = now.now_ms + LOOK_MS;
         gv_view_refresh(mesh);
+        hosts->has_seen_peer = gv_view_last(mesh)->member_count > 1;
         has_several = !gv_addr_is_loopback(&mesh->advertised) && has_member_elsewhere(mesh);
     }
     if (has_several && strcmp(hosts->name, address) != 0) {

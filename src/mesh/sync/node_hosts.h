@@ -12,6 +12,7 @@ struct gv_node_hosts {
     struct gv_mutex lock;          /* held by this thread to write the next two, by any to read */
     struct gv_node_host *first;    /* owned; of the live nodes, with this one */
     char name[GV_ADDR_TEXT_BYTES]; /* this host in URLs; "": no other host has been seen */
+    bool has_seen_peer;            /* at the last search */
     uint64_t look_at_ms;           /* the earliest next search for another host */
 };
 
