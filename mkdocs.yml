@@ -56,6 +56,7 @@ nav:
       - Kubernetes: deploy/kubernetes.md
       - Gateways: deploy/gateways.md
       - Workers and service discovery: deploy/workers.md
+      - A node on every engine host: deploy/engine-hosts.md
       - Supported engines: deploy/engines.md
       - PD disaggregation: deploy/pd-disaggregation.md
       - Security: deploy/security.md
