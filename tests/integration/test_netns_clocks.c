@@ -52,7 +52,12 @@ static void check_wrong_clock(long offset_ms, const char *words)
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0].process, "alarm=clocks_differ", NULL, 0));
     gv_hosts_chat_some(&hosts, 0, 100, 10);
     gv_hosts_chat_some(&hosts, 2, 200, 10);
-    /* The wrong clock is named, and vinectl does not report agreement. */
+    /* The wrong clock is named, and vinectl does not report agreement. That takes the node's own
+     * measurements of both peers, which it makes when their next digests come. */
+    CU_ASSERT_TRUE(
+        gv_process_await(&hosts.nodes[2].process, "differ node=node-c member=node-a", NULL, 0));
+    CU_ASSERT_TRUE(
+        gv_process_await(&hosts.nodes[2].process, "differ node=node-c member=node-b", NULL, 0));
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "status", NULL), 1);
     CU_ASSERT_TRUE(gv_hosts_vinectl_said(words));
     GV_AWAIT(gv_hosts_vinectl(&hosts, 0, "top", NULL) == 1 &&
