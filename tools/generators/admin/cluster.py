@@ -25,6 +25,28 @@ BAD_BODY = Refusal(400, "invalid_type", "The body is not a JSON object, or lacks
 DIGEST = text("Equal on nodes that have applied the same operations.")
 LINK_RESULT = word("ok, failing, unknown")
 POOL_COUNTS = record(total=integer(), ready=integer(), draining=integer())
+MESH = record(
+    enabled=flag(),
+    encrypted=flag(),
+    synced=flag("It has caught up with the other nodes since its start."),
+    bound=text("The address on which it listens."),
+    advertised=text("The address that it tells other nodes."),
+    digest=DIGEST,
+    settled_digest=Maybe(text("The digest, if it has not changed for five seconds.")),
+    clock_is_right=flag(),
+    alarms=array(record(alarm=text(), meaning=text())),
+    join_error=Maybe(text("Why a connection with a seed or another node that is no member has failed lately.")),
+    refused=array(
+        record(
+            node=text("The name that it gave, which is not authenticated."),
+            address=text(),
+            reason=text("What differs."),
+            advice=text(),
+            age_ms=integer(),
+        ),
+        "The nodes that it has refused within about the last minute.",
+    ),
+)
 
 SCHEMAS: dict[str, Json] = {
     "Member": record(
@@ -48,36 +70,13 @@ SCHEMAS: dict[str, Json] = {
         last_contact_age_ms=Maybe(integer()),
     ),
     "Link": record(
-        "What passes between the responding node and a member. In a cluster of more than 32 nodes, most pairs have no link.",
+        "What passes between the responding node and a member. Beyond 32 nodes, most pairs have no link.",
         tcp=LINK_RESULT,
         udp=LINK_RESULT,
         large_messages=LINK_RESULT,
         observed_address=Maybe(text("The member's end of the connection, to compare with its `address`.")),
         last_error=Maybe(text("Why a connection has failed or was refused lately, if none has opened since.")),
         last_error_age_ms=Maybe(integer()),
-    ),
-    "Mesh": record(
-        "A node's part in the mesh.",
-        enabled=flag(),
-        encrypted=flag(),
-        synced=flag("It has caught up with the other nodes since its start."),
-        bound=text("The address on which it listens."),
-        advertised=text("The address that it tells other nodes."),
-        digest=DIGEST,
-        settled_digest=Maybe(text("The digest, if it has not changed for five seconds.")),
-        clock_is_right=flag(),
-        alarms=array(record(alarm=text(), meaning=text())),
-        join_error=Maybe(text("Why a connection with a seed or another node that is no member has failed lately.")),
-        refused=array(
-            record(
-                node=text("The name that it gave, which is not authenticated."),
-                address=text(),
-                reason=text("What differs."),
-                advice=text(),
-                age_ms=integer(),
-            ),
-            "The nodes that it has refused within about the last minute.",
-        ),
     ),
     "Forest": record(
         "Sums over all prefix trees of a node.",
@@ -102,7 +101,7 @@ SCHEMAS: dict[str, Json] = {
         uptime_s=integer(),
         wall_ms=integer("Its clock, in Unix time."),
         block_bytes=integer("Its `--block-bytes`."),
-        mesh=ref("Mesh"),
+        mesh=MESH,
         members=array(ref("Member")),
         sessions=array(
             record(
@@ -145,7 +144,7 @@ CLUSTER = {
                 cluster_id=text(),
                 nodes=array(ref("Member")),
                 tls_name=nullable(text("The `--cluster-tls-name`.")),
-                mesh=ref("Mesh"),
+                mesh=MESH,
             )
         ),
     ),
