@@ -75,7 +75,7 @@ static bool has_fault(enum kind kind, size_t host)
 static void draw(uint64_t seed)
 {
     gv_prng_init(&prng, seed);
-    node_count = GV_LAN_HOSTS_MAX > 4 ? 3 + gv_prng_below(&prng, 3) : 3;
+    node_count = 3 + gv_prng_below(&prng, 3);
     printf("seed %u, %zu nodes:", (unsigned)seed, node_count);
     for (size_t i = 0; i < FAULTS; i++) {
         struct fault *fault = &faults[i];
@@ -142,6 +142,7 @@ static void drop_packets(const struct fault *fault)
 /* The copy of a machine boots beside the original. A stranger may have the usual ports. */
 static void boot_clone(size_t original)
 {
+    static const char seed[] = GV_DEPLOYMENT_NAME ":39527";
     char command[700];
     (void)snprintf(command, sizeof command, "cp -a '%s/%zu' '%s/%zu'", cluster.folder, original,
                    cluster.folder, node_count);
@@ -149,7 +150,7 @@ static void boot_clone(size_t original)
     (void)gv_deployment_start(&cluster, node_count,
                               ARGS("--node-name", cluster.nodes[original].name, "--port", "30001",
                                    "--prometheus-port", "29001", "--mesh-port", "39528", "--seeds",
-                                   GV_DEPLOYMENT_NAME ":39527"));
+                                   seed));
     CU_ASSERT_EQUAL(gv_process_wait(&cluster.nodes[node_count].process), 1);
     CU_ASSERT_TRUE(gv_process_has_said(&cluster.nodes[node_count].process, "mesh.conflict"));
 }
