@@ -9,7 +9,7 @@
 #define ROUND_MS     1000
 #define FAILS_AFTER  5    /* rounds */
 #define UDP_FRESH_MS 3000 /* in a small cluster the detector's own probes come more often */
-#define LARGE_EVERY  15   /* rounds; an eighth of the traffic of an idle node */
+#define LARGE_EVERY  15   /* rounds; about a tenth of an idle node's traffic */
 #define LARGE_BYTES  9216 /* fills a jumbo frame */
 #define CHECK_NUMBER 0    /* no probe of the failure detector has it */
 
