@@ -8,7 +8,7 @@ import { stop } from './programs.js';
 import { fail, send } from './requests.js';
 import { BODIES, HABITS, dialogOf, prose, rendered } from './sessions.js';
 import { until } from './until.js';
-import { awaitMembers, awaitWorkers, read, sumOf } from './views.js';
+import { awaitGossip, awaitMembers, awaitWorkers, read, sumOf } from './views.js';
 import { vinectlAt } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
@@ -32,13 +32,9 @@ async function start(t, { count = 3, engineCount = 3, models = ['mock-model'], f
   const urls = engines.flatMap((engine) => engine.urls);
   const all = ['--worker-urls', ...urls, '--trust-tenant-header', '--tenant-header-name', 'x-tenant', '--decision-headers', '--access-log', log, ...flags];
   const nodes = await startCluster(t, count, all);
-  const awaitGossip = () => until('all nodes have the same prompts', async () => {
-    const views = await Promise.all(nodes.map((node) => read(node, 'trees')));
-    return new Set(views.map(({ trees }) => trees.reduce((sum, tree) => sum + tree.blocks, 0))).size === 1;
-  });
   const awaitAll = () => Promise.all(nodes.map((node) => awaitWorkers(node, urls.length)));
   await awaitAll();
-  const join = async (node) => { nodes.push(node); await awaitMembers(nodes); await awaitAll(); await awaitGossip(); };
+  const join = async (node) => { nodes.push(node); await awaitMembers(nodes); await awaitAll(); await awaitGossip(nodes); };
 
   // Sends a request to node `at`. `turns` is what a dry run says before, which knows no session headers.
   const ask = async (at, path, body, headers = {}) => {
@@ -59,11 +55,11 @@ async function start(t, { count = 3, engineCount = 3, models = ['mock-model'], f
     const results = sessions.map(() => []);
     for (let turn = 0; turn < turns; turn++) {
       await Promise.all(sessions.map(async (make, i) => results[i].push(await ask(i + turn, ...make(turn)))));
-      await awaitGossip();
+      await awaitGossip(nodes);
     }
     return results;
   };
-  return { nodes, all, join, ask, play, awaitGossip };
+  return { nodes, all, join, ask, play };
 }
 
 const distinct = (list, member) => new Set(list.map((one) => one[member])).size;
@@ -171,13 +167,13 @@ test('failover and a retry by the client count no turn', async (t) => {
 });
 
 test('a node that joins late learns a session from its next turn elsewhere', async (t) => {
-  const { nodes, all, join, ask, play, awaitGossip } = await start(t, { count: 1 });
+  const { nodes, all, join, ask, play } = await start(t, { count: 1 });
   const makers = [agent(CHAT, 'none'), (turn) => [RAW[1][0], RAW[1][1](prose('late', 500 + 99 * turn))]];
   const results = await play(makers, 3);
   await join(await startMember(t, 'late', nodes[0], ...all));
   for (const at of [0, 1]) {
     for (const [i, make] of makers.entries()) results[i].push(await ask(at, ...make(3 + at)));
-    await awaitGossip();
+    await awaitGossip(nodes);
   }
   expectSessions(results);
 });
@@ -265,12 +261,12 @@ test('a document that moves into the newest question is named as the cause of it
 });
 
 test('a turn that names its image only by uuid goes to the engine that has it', async (t) => {
-  const { ask, awaitGossip } = await start(t);
+  const { nodes, ask } = await start(t);
   for (let i = 0; i < 8; i++) {
     const url = i % 2 ? `data:image/png;base64,${prose(i, drawn(i, 100, 50000))}` : `http://images.example/${i}`;
     const question = (image) => [{ type: 'text', text: 'What is this?' }, { type: 'image_url', ...image }];
     const first = await ask(i, CHAT, chatOf(question({ image_url: { url }, uuid: `image-${i}` })));
-    await awaitGossip();
+    await awaitGossip(nodes);
     const second = await ask(i + 1, CHAT, chatOf(question({ uuid: `image-${i}`, image_url: null }), 'A vine.', 'Which?'));
     assert.deepEqual(second, { ...first, turns: 1 });
   }

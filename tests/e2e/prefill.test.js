@@ -8,7 +8,7 @@ import { freePort } from './ports.js';
 import { fail } from './requests.js';
 import { BODIES, HABITS, dialogOf, rendered } from './sessions.js';
 import { until } from './until.js';
-import { awaitWorkers, overviewWhen, read, sumOf } from './views.js';
+import { awaitGossip, awaitWorkers, overviewWhen, read, sumOf } from './views.js';
 import { expectRun, vinectlAt } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
@@ -24,12 +24,6 @@ const startCounting = async (t, nodeCount, mockFlags, ...flags) => {
   }
   return { engine, nodes };
 };
-
-// Real agents pause for longer than gossip takes.
-const awaitGossip = (nodes) => until('all nodes have the same prompts', async () => {
-  const all = await Promise.all(nodes.map((node) => read(node, 'trees')));
-  return new Set(all.map(({ trees }) => trees.reduce((sum, tree) => sum + tree.blocks, 0))).size === 1;
-});
 
 const post = async (node, path, body, headers) => {
   const response = await fetch(`${node.url}${path}`, {

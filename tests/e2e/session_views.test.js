@@ -14,7 +14,7 @@ import { BODIES, dialogOf, prose, rendered } from './sessions.js';
 import { startStandIn } from './stand_in.js';
 import { routes } from './tenancy.js';
 import { readUntil, until } from './until.js';
-import { awaitMembers, awaitWorkers, bearer, overviewOf, read, sumOf } from './views.js';
+import { awaitGossip, awaitMembers, awaitWorkers, bearer, overviewOf, sumOf } from './views.js';
 import { expectRun, vinectlAt } from './vinectl.js';
 
 const CHAT = '/v1/chat/completions';
@@ -45,12 +45,6 @@ const hold = (node, session, turn) => {
   begin(node, { members: ENDLESS, ...session, signal: controller.signal }, turn).then(follow, () => {});
   return () => controller.abort();
 };
-
-// Real agents pause for longer than gossip takes.
-const awaitGossip = (nodes) => until('all nodes have the same prompts', async () => {
-  const all = await Promise.all(nodes.map((node) => read(node, 'trees')));
-  return new Set(all.map(({ trees }) => trees.reduce((sum, tree) => sum + tree.blocks, 0))).size === 1;
-});
 
 const list = async (node, ...words) => (await vinectlAt(node, 'sessions', '-o', 'json', ...words)).json;
 

@@ -33,6 +33,13 @@ export const awaitKnownModel = (node, model) => awaitMetric(node, `gv_model_engi
 export const awaitMembers = (nodes, count = nodes.length) =>
   untilAll(`${count} members`, nodes, async (node) => await sumOf(node, 'gv_mesh_members{status="alive"}') === count);
 
+// Real agents pause for longer than gossip takes. This compares the contents of the tries, because two nodes that each
+// lack a prompt of the other can have the same number of blocks.
+export const awaitGossip = (nodes) => until('all nodes have the same prompts', async () => {
+  const all = await Promise.all(nodes.map((node) => read(node, 'digest?deep=1')));
+  return all.every(({ digest, deep }) => deep && digest === all[0].digest && deep === all[0].deep);
+});
+
 // The status alone is not enough: on a slow machine a node turns ready before it has checked all its workers.
 export const awaitReady = (node) => readUntil(() => getJson(`${node.metrics}/readiness`),
   (readiness) => readiness.status === 'ready' && readiness.healthy_workers === readiness.total_workers);
