@@ -238,9 +238,7 @@ static void failing_worker_is_not_ready_and_is_probed_forever(void)
     gv_rig_start(&rig);
     GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_NOT_READY));
     int before = atomic_load(&fake->request_count);
-    while (atomic_load(&fake->request_count) < before + 3) {
-        gv_test_pause();
-    }
+    GV_AWAIT_THAT(atomic_load(&fake->request_count), >=, before + 3);
     gv_rig_stop(&rig);
 }
 

@@ -344,9 +344,7 @@ static void drain_waits_for_the_last_request(void)
     int fd = gv_talk_post(rig.port, CHAT, GV_RIG_BODY);
     GV_AWAIT(!gv_rig_is_unloaded(&rig));
     gv_proxy_drain(rig.proxy, 0, gv_rig_on_drained, &rig);
-    while (gv_talk_connect(rig.port) >= 0) {
-        gv_test_pause();
-    }
+    GV_AWAIT(gv_talk_connect(rig.port) < 0);
     CU_ASSERT_FALSE(atomic_load(&rig.drained));
     close(fd);
     GV_AWAIT(atomic_load(&rig.drained));

@@ -362,7 +362,9 @@ static void waiters_outlast_a_time_without_workers_in_which_new_requests_get_503
 /* Any change of the workers makes such a request look again. */
 static int status_after_changes(int fd)
 {
+    uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
     for (int i = 0; !gv_talk_has_arrived(fd); i++) {
+        GV_ASSERT_THAT_FATAL(gv_test_now_ms(), <=, until_ms);
         gv_rig_set_state(&rig, gv_fakes[0].url,
                          i % 2 == 0 ? GV_WORKER_PENDING : GV_WORKER_NOT_READY);
         gv_test_pause();

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #undef CU_assertImplementation
 
@@ -23,7 +22,6 @@ void gv_assertions_begin_case(void)
     case_began_at_ms = gv_test_now_ms();
 }
 
-/* Programs under test end with this one. _exit() runs no handlers, which might wait again. */
 static void end_suite(struct gv_assertion site)
 {
     printf("FAILED\n");
@@ -32,10 +30,8 @@ static void end_suite(struct gv_assertion site)
         printf("    %u. %s:%u  - %s\n", number++, at->strFileName, at->uiLineNumber,
                at->strCondition);
     }
-    printf("    %u. %s:%u  - %s\nThe suite ends here, because a wait seems to have run out.\n",
-           number, site.file, site.line, site.text);
-    fflush(stdout);
-    _exit(1);
+    printf("    %u. %s:%u  - %s\n", number, site.file, site.line, site.text);
+    gv_test_end_suite("a wait seems to have run out");
 }
 
 void gv_assert_holds(struct gv_assertion site, bool holds)

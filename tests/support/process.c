@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,8 +13,78 @@
 #include <time.h>
 #include <unistd.h>
 
+#define WATCHED_MAX   256
+#define LOG_END_BYTES 3000
+
 static char folder[128];
 static unsigned started_count;
+
+/* The programs that were started last. Any thread that waits looks for a crash among them. */
+static struct {
+    _Atomic pid_t pid; /* 0: reaped */
+    char log[GV_PROCESS_LOG_BYTES];
+} watched[WATCHED_MAX];
+
+static char *read_log(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    struct stat about;
+    if (file == NULL || fstat(fileno(file), &about) != 0) {
+        if (file != NULL) {
+            fclose(file);
+        }
+        return strdup("");
+    }
+    char *text = malloc((size_t)about.st_size + 1);
+    size_t got = text == NULL ? 0 : fread(text, 1, (size_t)about.st_size, file);
+    fclose(file);
+    if (text != NULL) {
+        text[got] = '\0';
+    }
+    return text;
+}
+
+static void print_log_end(const char *path)
+{
+    char *text = read_log(path);
+    size_t len = text == NULL ? 0 : strlen(text);
+    printf("%s ends with:\n%s\n", path,
+           text == NULL ? "" : text + (len > LOG_END_BYTES ? len - LOG_END_BYTES : 0));
+    free(text);
+}
+
+/* _exit() runs no handlers, which might wait again. */
+void gv_test_end_suite(const char *why)
+{
+    printf("The suite ends here, because %s.\n", why);
+    fflush(stdout);
+    _exit(1);
+}
+
+/* Tests end programs with SIGKILL or SIGTERM. Sanitizers and failed assertions abort. */
+static bool has_crashed(pid_t pid)
+{
+    siginfo_t info = {0};
+    if (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == 0 ||
+        info.si_code == CLD_EXITED) {
+        return false;
+    }
+    return info.si_status == SIGABRT || info.si_status == SIGSEGV || info.si_status == SIGBUS ||
+           info.si_status == SIGFPE || info.si_status == SIGILL;
+}
+
+/* What a test waits for does not come after a crash, so the deadline would only hide the cause. */
+static void end_suite_after_crash(void)
+{
+    for (size_t i = 0; i < WATCHED_MAX; i++) {
+        pid_t pid = watched[i].pid;
+        if (pid != 0 && has_crashed(pid)) {
+            printf("FAILED\n");
+            print_log_end(watched[i].log);
+            gv_test_end_suite("a program under test has crashed");
+        }
+    }
+}
 
 uint64_t gv_test_now_ms(void)
 {
@@ -25,6 +96,7 @@ uint64_t gv_test_now_ms(void)
 void gv_test_pause(void)
 {
     const struct timespec pause = {.tv_nsec = 5000000};
+    end_suite_after_crash();
     nanosleep(&pause, NULL);
 }
 
@@ -82,6 +154,7 @@ static void become(const struct gv_process *process, const char *const *argv)
 
 bool gv_process_start(struct gv_process *process, const char *name, const char *const *argv)
 {
+    size_t place = started_count % WATCHED_MAX;
     memset(process, 0, sizeof *process);
     snprintf(process->log, sizeof process->log, "%s/%02u-%s.log", gv_test_folder(), started_count++,
              name);
@@ -95,6 +168,8 @@ bool gv_process_start(struct gv_process *process, const char *name, const char *
         become(process, argv);
     }
     process->pid = pid;
+    memcpy(watched[place].log, process->log, sizeof process->log);
+    watched[place].pid = pid;
     return true;
 }
 
@@ -105,29 +180,15 @@ static bool reap(struct gv_process *process, int flags)
         return true;
     }
     if (waitpid(process->pid, &process->status, flags) == process->pid) {
+        for (size_t i = 0; i < WATCHED_MAX; i++) {
+            if (watched[i].pid == process->pid) {
+                watched[i].pid = 0;
+            }
+        }
         process->pid = 0;
         return true;
     }
     return false;
-}
-
-static char *read_log(const struct gv_process *process)
-{
-    FILE *file = fopen(process->log, "re");
-    struct stat about;
-    if (file == NULL || fstat(fileno(file), &about) != 0) {
-        if (file != NULL) {
-            fclose(file);
-        }
-        return strdup("");
-    }
-    char *text = malloc((size_t)about.st_size + 1);
-    size_t got = text == NULL ? 0 : fread(text, 1, (size_t)about.st_size, file);
-    fclose(file);
-    if (text != NULL) {
-        text[got] = '\0';
-    }
-    return text;
 }
 
 /* Copy the line that contains `at`. */
@@ -141,7 +202,7 @@ static void copy_line(const char *text, const char *at, char *line, size_t size)
 
 static bool find_line(const struct gv_process *process, const char *needle, char *line, size_t size)
 {
-    char *text = read_log(process);
+    char *text = read_log(process->log);
     const char *at = text == NULL ? NULL : strstr(text, needle);
     bool whole = at != NULL && strchr(at, '\n') != NULL;
     if (whole && line != NULL) {
@@ -153,11 +214,8 @@ static bool find_line(const struct gv_process *process, const char *needle, char
 
 static void print_end(const struct gv_process *process, const char *needle)
 {
-    char *text = read_log(process);
-    size_t len = text == NULL ? 0 : strlen(text);
-    printf("waited in vain for '%s'; %s ends with:\n%s\n", needle, process->log,
-           text == NULL ? "" : text + (len > 3000 ? len - 3000 : 0));
-    free(text);
+    printf("waited in vain for '%s'; ", needle);
+    print_log_end(process->log);
 }
 
 bool gv_process_await(struct gv_process *process, const char *needle, char *line, size_t size)

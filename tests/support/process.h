@@ -21,12 +21,13 @@
 #else
 #define GV_PROCESS_DEADLINE_MS GV_TEST_WAIT_MIN_MS
 #endif
-#define GV_PROCESS_ARGS_MAX 64
+#define GV_PROCESS_ARGS_MAX  64
+#define GV_PROCESS_LOG_BYTES 256
 
 struct gv_process {
-    pid_t pid;     /* 0: not running */
-    char log[256]; /* path of the file with its output */
-    int status;    /* of waitpid(), once it has ended */
+    pid_t pid;                      /* 0: not running */
+    char log[GV_PROCESS_LOG_BYTES]; /* path of the file with its output */
+    int status;                     /* of waitpid(), once it has ended */
 };
 
 /** Start `argv` (NULL-terminated; argv[0] is a program in $GV_BIN). False: a message was printed.
@@ -66,8 +67,12 @@ bool gv_line_value(const char *line, const char *key, char *value, size_t size);
 /** Monotonic clock in ms. */
 uint64_t gv_test_now_ms(void);
 
-/** Sleep for 5 ms; for loops that poll a condition until a deadline. */
+/** Sleep for 5 ms; for loops that poll a condition until a deadline. If a program under test has
+ * crashed, this prints the end of its output and ends the suite. */
 void gv_test_pause(void);
+
+/** End the suite as failed, from any thread. `why` completes "The suite ends here, because". */
+_Noreturn void gv_test_end_suite(const char *why);
 
 /** Let at least `ms` pass, to show that something does not happen meanwhile or to make something
  * old. A case must also pass if this takes any time longer. */

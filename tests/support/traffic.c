@@ -39,7 +39,11 @@ static void connect_somewhere(struct client *client)
     if (client->fd >= 0 && has_ended(client->fd)) {
         change_node(client);
     }
+    uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
     while (client->fd < 0) {
+        if (gv_test_now_ms() > until_ms) {
+            gv_test_end_suite("no node accepts the connections of the background traffic");
+        }
         client->fd = gv_talk_connect(client->traffic->ports[client->node]);
         if (client->fd < 0) {
             atomic_fetch_add(&client->traffic->failovers, 1);

@@ -48,7 +48,9 @@ static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, HEAD "X: "));
         /* at most every 100 ms, so that the limit of headers is never reached */
+        uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
         for (int passed = 0; !gv_talk_has_arrived(fd); passed++) {
+            GV_ASSERT_THAT_FATAL(gv_test_now_ms(), <=, until_ms);
             if (passed % 20 == 0) {
                 (void)gv_talk_send_text(fd, pieces[i]);
             }
