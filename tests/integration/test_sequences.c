@@ -50,7 +50,6 @@ static void chats_avoid_the_engine_of_a_request_with_64_sequences_until_it_ends(
 {
     static const char *const rows[][2] = {
         {"/v1/chat/completions", MESSAGES ",\"n\":64"},
-        {"/v1/completions", "\"prompt\":\"a\",\"best_of\":64"},
         {"/v1/completions", "\"prompt\":" SIXTY_FOUR("\"a\"")},
         {"/v1/completions", "\"prompt\":[" FOUR("[1,2]") "],\"n\":16"},
         {"/generate", "\"text\":\"a\",\"sampling_params\":{\"n\":64,\"max_new_tokens\":1000}"}};
@@ -86,6 +85,48 @@ static void reported_sequences_are_not_foreign_and_a_batch_counts_with_all_its_m
     gv_world_end(&world);
 }
 
-GV_VIRTUAL_SUITE("integration/sequences",
+static void a_field_counts_only_at_the_engines_that_honor_it(void)
+{
+    static const char *const fields[] = {"\"n\":4", "\"best_of\":4", "\"n_cmpl\":4",
+                                         "\"sampling_params\":{\"n\":4}"};
+    static const char *const kinds[][2] = {{"vllm", "4111"},
+                                           {"sglang", "4111"},
+                                           {"trtllm", "4411"},
+                                           {"llamacpp", "4141"},
+                                           {"ollama", "1111"}};
+    for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
+        gv_world_init(&world, 2, ENGINE(kinds[k][0]));
+        gv_world_add_cluster(&world, 2, FLAGS("--load-monitor-interval", "0"));
+        char counted[5] = "";
+        for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+            char members[128];
+            (void)snprintf(members, sizeof members, MESSAGES ",%s", fields[i]);
+            int fd = send_body(&world.nodes[0], "/v1/chat/completions", members);
+            const char *url = await_busy()->url;
+            counted[i] = (char)('0' + gv_world_number(&world.nodes[1], WORKERS, url, "sequences"));
+            close(fd);
+            CU_ASSERT(gv_world_await_idle(&world));
+        }
+        CU_ASSERT_STRING_EQUAL(counted, kinds[k][1]);
+        gv_world_end(&world);
+    }
+}
+
+static void streams_with_a_field_that_vllm_ignores_turn_nobody_away(void)
+{
+    static const char *const bodies[] = {MESSAGES ",\"n_cmpl\":4096", MESSAGES ",\"best_of\":4096"};
+    gv_world_init(&world, 2, ENGINE("vllm"));
+    gv_world_add_cluster(&world, 2, FLAGS("--load-monitor-interval", "0"));
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        int fd = send_body(&world.nodes[0], "/v1/chat/completions", bodies[i]);
+        GV_ASSERT_THAT(labs(requests_with_chats(await_busy()) - CHATS / 2), <=, 3);
+        close(fd);
+        CU_ASSERT(gv_world_await_idle(&world));
+    }
+    gv_world_end(&world);
+}
+
+GV_VIRTUAL_SUITE("integration/sequences", GV_CASE(a_field_counts_only_at_the_engines_that_honor_it),
+                 GV_CASE(streams_with_a_field_that_vllm_ignores_turn_nobody_away),
                  GV_CASE(chats_avoid_the_engine_of_a_request_with_64_sequences_until_it_ends),
                  GV_CASE(reported_sequences_are_not_foreign_and_a_batch_counts_with_all_its_memory))

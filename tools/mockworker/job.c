@@ -185,6 +185,17 @@ static uint64_t store_key_of(const struct job *job)
 /* Parse the request. Errors: GV_EINVAL if the body is not valid for the endpoint; job->error says
  * why.
  */
+/* Engines ignore the members that they do not know. */
+static unsigned samples_honored_by(const struct mock_worker *worker)
+{
+    if (worker_is(worker, MOCK_OLLAMA)) {
+        return 0;
+    }
+    return GV_SAMPLES(N) | GV_SAMPLES(NESTED_N) |
+           (worker_is(worker, MOCK_TRTLLM) ? GV_SAMPLES(BEST_OF) : 0) |
+           (worker_is(worker, MOCK_LLAMACPP) ? GV_SAMPLES(N_CMPL) : 0);
+}
+
 static enum gv_err read_request(struct job *job)
 {
     struct mock *mock = job->worker->mock;
@@ -219,7 +230,7 @@ static enum gv_err read_request(struct job *job)
     err = reply_is_wanted(job) ? open_reply(job, &prompt) : init_work(job, &prompt);
     job->work.request.adapter = adapters_needed_by(job->worker, job->body);
     job->work.request.extra_sequences =
-        prompt.size.sequence_count > 1 ? prompt.size.sequence_count - 1 : 0;
+        gv_request_size_sequences(&prompt.size, samples_honored_by(job->worker)) - 1;
     for (uint32_t i = 0; i < job->work.block_count; i++) {
         job->work.blocks[i] ^= salt_hash ^ job->work.request.adapter;
     }

@@ -18,7 +18,7 @@
  * bytes. At this rate, an image of 1.3 MB costs GV_MEDIA_TOKENS. */
 #define GV_UPLOAD_BYTES_PER_TOKEN (32000u / GV_SOUND_TOKENS_PER_S)
 
-/* Limit of routing: Sequences that one request counts as, by its prompts, `n` and `best_of`.
+/* Limit of routing: Sequences that one request counts as, by its prompts and samples.
  * Beyond: It is forwarded, and counts as this many. */
 #define GV_SEQUENCES_MAX 4096u
 
@@ -27,13 +27,30 @@ struct gv_input_size {
     uint64_t tokens;     /* in addition to the text: token ids, and the estimate for media */
 };
 
+/* The members that ask for several samples of a prompt. Each kind of engine honors only some, and
+ * silently ignores the others. */
+enum gv_sample_field {
+    GV_SAMPLES_N = 0,
+    GV_SAMPLES_NESTED_N, /* in "sampling_params" or the like */
+    GV_SAMPLES_BEST_OF,
+    GV_SAMPLES_N_CMPL,
+    GV_SAMPLES_FIELD_COUNT
+};
+
+#define GV_SAMPLES(name) (1u << GV_SAMPLES_##name) /* the member as a bit of a set */
+
 struct gv_request_size {
     struct gv_input_size input; /* the sum over all prompts */
-    uint32_t answer_count;   /* prompts times samples per prompt ("n"); 0: the body is not JSON */
-    uint32_t max_tokens;     /* the largest limit on output tokens in the request; 0: none */
-    uint32_t prompt_count;   /* of a batch, or the documents that are paired with a query */
-    uint32_t sequence_count; /* that the engine runs, also those that it does not return */
+    uint32_t answer_count; /* prompts times samples per prompt ("n"); 0: the body is not JSON */
+    uint32_t max_tokens;   /* the largest limit on output tokens in the request; 0: none */
+    uint32_t
+        prompt_count; /* of a batch, or the documents that are paired with a query; 1 for a chat */
+    uint32_t samples[GV_SAMPLES_FIELD_COUNT]; /* the largest value of each; 0: it is absent */
 };
+
+/** The sequences that an engine runs for the request, also those that it does not return. `honored`
+ * is the set of GV_SAMPLES() that it reads. */
+uint32_t gv_request_size_sequences(const struct gv_request_size *size, unsigned honored);
 
 /** Add the size of `raw`, the JSON value of the member `name`, to `*size`. Returns how many inputs
  * it holds: the items of an array or the members of an object. An array of token ids is one

@@ -13,6 +13,7 @@
 #ifndef GV_ENGINES_ENGINE_H
 #define GV_ENGINES_ENGINE_H
 
+#include "grapevine/api/request_size.h"
 #include "grapevine/engines/info.h"
 #include "grapevine/routing/workers/registry.h"
 
@@ -138,6 +139,8 @@ struct gv_engine {
     bool resolves_adapters;
     bool base_takes_slot; /* requests without an adapter take one of the adapters' slots */
     bool has_model_lists; /* see gv_path_is_model_list() */
+    bool ignores_n;       /* it runs one sequence for each prompt, whatever the request says */
+    uint8_t more_samples; /* the GV_SAMPLES() that it honors besides "n" */
     struct gv_engine_flags flags;
 };
 
@@ -159,6 +162,11 @@ const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view)
 
 /** The same for all other workers. A prompt that names no model is meant for this one. */
 const char *gv_engines_find_main_model(const struct gv_registry_view *view);
+
+/** The GV_SAMPLES() that all workers of `model` honor, or all workers if it is empty. A member that
+ * an engine ignores must not count as its load: a client could turn others away from it for free.
+ */
+unsigned gv_engines_honored_samples(const struct gv_registry_view *view, struct gv_slice model);
 
 /** Can the worker be asked for Ollama's lists of models now? */
 static inline bool gv_engine_offers_model_lists(const struct gv_worker *worker)

@@ -73,6 +73,7 @@ const struct gv_api_spec gv_api_completions = {
     .is_prefix_added = true,
     .paths = paths,
     .fields = fields,
+    .ignored_samples = GV_SAMPLES(NESTED_N),
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_kv_source = true,

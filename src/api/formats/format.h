@@ -5,6 +5,7 @@
 #ifndef GV_API_FORMAT_H
 #define GV_API_FORMAT_H
 
+#include "grapevine/api/request_size.h"
 #include "grapevine/api/route.h"
 
 /* Values of gv_api_path.tenant_methods. NO_QUERY allows the methods only without a query string. */

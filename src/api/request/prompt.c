@@ -131,11 +131,15 @@ static enum gv_err read_logprobs(struct reading *reading, struct gv_json_value *
     return err;
 }
 
-static enum gv_err read_samples(struct reading *reading, struct gv_json_value *value, uint32_t *n)
+static enum gv_err read_samples(struct reading *reading, enum gv_sample_field field,
+                                struct gv_json_value *value, uint32_t *n)
 {
     enum gv_err err = gv_loose_count(value, n);
     reading->several_answers |= *n > 1;
     gv_sizing_note(&reading->sizing.sample_count, *n);
+    if ((reading->spec->ignored_samples >> field & 1) == 0) {
+        gv_sizing_note(&reading->sizing.samples[field], *n);
+    }
     return err;
 }
 
@@ -157,9 +161,9 @@ static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
         reading->extras.prompt_logprobs = gv_json_kind(value) != GV_JSON_NULL;
     }
     if (gv_slice_is(name, "best_of")) {
-        return gv_sizing_read_sequences(&reading->sizing, value);
+        return gv_sizing_read_sequences(&reading->sizing, name, value);
     }
-    return gv_slice_is(name, "n") ? read_samples(reading, value, &n) : GV_OK;
+    return gv_slice_is(name, "n") ? read_samples(reading, GV_SAMPLES_NESTED_N, value, &n) : GV_OK;
 }
 
 /* "sampling_params" is an object, or a list with one for each prompt of a batch. */
@@ -289,6 +293,7 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     case GV_FIELD_STREAM_OPTIONS:
         return read_stream_options(value, &reading->usage_request);
     case GV_FIELD_MESSAGES:
+        reading->sizing.is_conversation = true;
         return gv_messages_read(&reading->messages, value);
     case GV_FIELD_INPUT:
         return gv_messages_read_input(&reading->messages, value);
@@ -308,9 +313,9 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
         return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_sampling, reading)
                                                     : on_sampling(reading, value);
     case GV_FIELD_N:
-        return read_samples(reading, value, &reading->n);
+        return read_samples(reading, GV_SAMPLES_N, value, &reading->n);
     case GV_FIELD_SEQUENCES:
-        return gv_sizing_read_sequences(&reading->sizing, value);
+        return gv_sizing_read_sequences(&reading->sizing, name, value);
     case GV_FIELD_MORE:
     case GV_FIELD_PAIRED:
         return gv_sizing_read(&reading->sizing, name, value, field == GV_FIELD_PAIRED);

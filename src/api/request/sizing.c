@@ -48,11 +48,15 @@ enum gv_err gv_sizing_read_limit(struct gv_sizing *sizing, struct gv_json_value 
     return err;
 }
 
-enum gv_err gv_sizing_read_sequences(struct gv_sizing *sizing, struct gv_json_value *value)
+enum gv_err gv_sizing_read_sequences(struct gv_sizing *sizing, struct gv_slice name,
+                                     struct gv_json_value *value)
 {
+    enum gv_sample_field field = gv_slice_is(name, "best_of")  ? GV_SAMPLES_BEST_OF
+                                 : gv_slice_is(name, "n_cmpl") ? GV_SAMPLES_N_CMPL
+                                                               : GV_SAMPLES_N;
     uint32_t count = 0;
     enum gv_err err = gv_loose_count(value, &count);
-    gv_sizing_note(&sizing->sequence_count, count);
+    gv_sizing_note(&sizing->samples[field], count);
     return err;
 }
 
@@ -69,16 +73,24 @@ struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
     uint64_t answer_count = (prompt_count > 0 ? prompt_count : 1) *
                             (sizing->sample_count > 0 ? sizing->sample_count : 1);
     uint32_t inputs = prompt_count > 0 ? (uint32_t)prompt_count : 1;
-    uint32_t each = sizing->sample_count > 0 ? sizing->sample_count : 1;
     gv_sizing_note(&inputs, sizing->paired_count);
-    gv_sizing_note(&each, sizing->sequence_count);
-    return (struct gv_request_size){
+    struct gv_request_size size = {
         .input = {text_bytes * times + sizing->paired.text_bytes,
                   tokens * times + sizing->paired.tokens},
         .answer_count = answer_count < UINT32_MAX ? (uint32_t)answer_count : UINT32_MAX,
         .max_tokens = sizing->max_tokens,
-        .prompt_count = inputs,
-        .sequence_count =
-            (uint64_t)inputs * each < GV_SEQUENCES_MAX ? inputs * each : GV_SEQUENCES_MAX,
+        .prompt_count = sizing->is_conversation && messages->batch_size == 0 ? 1 : inputs,
     };
+    memcpy(size.samples, sizing->samples, sizeof size.samples);
+    return size;
+}
+
+uint32_t gv_request_size_sequences(const struct gv_request_size *size, unsigned honored)
+{
+    uint32_t each = 1;
+    for (unsigned field = 0; field < GV_SAMPLES_FIELD_COUNT; field++) {
+        gv_sizing_note(&each, (honored >> field & 1) != 0 ? size->samples[field] : 0);
+    }
+    uint64_t count = (uint64_t)(size->prompt_count > 0 ? size->prompt_count : 1) * each;
+    return count < GV_SEQUENCES_MAX ? (uint32_t)count : GV_SEQUENCES_MAX;
 }

@@ -13,9 +13,10 @@ struct gv_sizing {
     struct gv_input_size paired;  /* items, such as documents, each computed with the prompt */
     uint32_t prompt_count;
     uint32_t paired_count;
-    uint32_t sample_count;   /* the largest "n" */
-    uint32_t sequence_count; /* the largest GV_FIELD_SEQUENCES */
-    uint32_t max_tokens;     /* the largest limit on output tokens */
+    uint32_t sample_count;                    /* the largest "n" */
+    uint32_t samples[GV_SAMPLES_FIELD_COUNT]; /* see struct gv_request_size */
+    uint32_t max_tokens;                      /* the largest limit on output tokens */
+    bool is_conversation; /* the engine ignores further prompts, or makes them part of this one */
 };
 
 /** Keep the largest of several values for one option, since engines differ in which they use. */
@@ -44,8 +45,8 @@ struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
 /** Read a limit of output tokens, which is also stored in `*tokens`. */
 GV_MUST_USE enum gv_err gv_sizing_read_limit(struct gv_sizing *sizing, struct gv_json_value *value,
                                              uint32_t *tokens);
-/** Read the value of a GV_FIELD_SEQUENCES. */
-GV_MUST_USE enum gv_err gv_sizing_read_sequences(struct gv_sizing *sizing,
+/** Read the value of the GV_FIELD_SEQUENCES member `name`. */
+GV_MUST_USE enum gv_err gv_sizing_read_sequences(struct gv_sizing *sizing, struct gv_slice name,
                                                  struct gv_json_value *value);
 
 #endif

@@ -61,6 +61,19 @@ struct gv_abilities gv_engine_abilities(const struct gv_engine *engine, bool is_
     };
 }
 
+unsigned gv_engines_honored_samples(const struct gv_registry_view *view, struct gv_slice model)
+{
+    unsigned honored = ~0u;
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (model.len == 0 || gv_worker_serves(&view->workers[i], model)) {
+            const struct gv_engine *engine = gv_engine_find(view->workers[i].runtime);
+            honored &=
+                engine->ignores_n ? 0 : GV_SAMPLES(N) | GV_SAMPLES(NESTED_N) | engine->more_samples;
+        }
+    }
+    return honored != ~0u ? honored : GV_SAMPLES(N) | GV_SAMPLES(NESTED_N);
+}
+
 bool gv_engines_take_any_model(const struct gv_registry_view *view)
 {
     const char *model = NULL;

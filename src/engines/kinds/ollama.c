@@ -41,6 +41,7 @@ const struct gv_engine gv_engine_ollama = {
     .residency_path = "/api/ps",
     .default_tag = ":latest",
     .loads_on_demand = true,
+    .ignores_n = true,
     .lists_all_models = true,
     .has_model_lists = true,
     .has_no_default_limit = true,

@@ -12,4 +12,8 @@ static const struct gv_engine_question questions[] = {
 };
 
 const struct gv_engine gv_engine_trtllm = {
-    .name = "trtllm", .owned_by = {"tensorrt_llm"}, .questions = questions};
+    .name = "trtllm",
+    .owned_by = {"tensorrt_llm"},
+    .questions = questions,
+    .more_samples = GV_SAMPLES(BEST_OF),
+};

@@ -372,14 +372,18 @@ static uint32_t loaded_model_of(struct named_model model, const struct gv_prompt
     return name.len > 0 ? gv_model_hash(name) : 0;
 }
 
-static void plan_work(struct gv_plan *plan, const struct gv_prompt *prompt)
+static void plan_work(struct gv_plan *plan, const struct gv_registry_view *view,
+                      const struct gv_prompt *prompt)
 {
     const struct gv_request_size *size = &prompt->size;
     uint64_t bytes =
         size->input.text_bytes + size->input.tokens * (uint64_t)GV_LOAD_BYTES_PER_TOKEN;
     plan->batch_size = prompt->batch_size;
     plan->text_bytes = prompt->canonical.len;
-    plan->extra_sequences = size->sequence_count > 1 ? size->sequence_count - 1 : 0;
+    /* Few requests ask for samples, so the others are spared the look at all workers. */
+    bool has_samples = gv_request_size_sequences(size, ~0u) > gv_request_size_sequences(size, 0);
+    unsigned honored = has_samples ? gv_engines_honored_samples(view, plan->model) : 0;
+    plan->extra_sequences = gv_request_size_sequences(size, honored) - 1;
     plan->extra_bytes =
         size->prompt_count > 1 && bytes > plan->text_bytes ? bytes - plan->text_bytes : 0;
 }
@@ -412,7 +416,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->is_unlisted = model.is_unlisted;
     plan->stream = prompt->stream;
     plan->records = prompt->records;
-    plan_work(plan, prompt);
+    plan_work(plan, view, prompt);
     plan->answered_bytes = prompt->answered_bytes;
     plan->opening_bytes = prompt->opening_bytes;
     plan->skips_cache = prompt->extras.prompt_logprobs || (prompt->extras.echo && prompt->logprobs);

@@ -95,15 +95,34 @@ static void sequences_are_prompts_times_samples_up_to_a_limit(void)
         {"/v1/chat/completions/batch", "{\"messages\":[" CHAT "," CHAT "]}", 2},
         {"/v1/embeddings", "{\"input\":[\"a\",\"b\"]}", 2},
         {"/v1/rerank", "{\"query\":\"q\",\"documents\":[\"a\",\"b\",\"c\"]}", 3},
+        {"/v1/completions", "{\"prompt\":\"a\",\"sampling_params\":{\"n\":3}}", 1},
+        {"/v1/chat/completions", "{\"messages\":" CHAT ",\"sampling_params\":{\"n\":3}}", 1},
+        {"/api/generate", "{\"prompt\":\"a\",\"options\":{\"n\":3}}", 1},
+        {"/api/chat", "{\"messages\":" CHAT ",\"prompt\":[\"a\",\"b\"]}", 1},
+        {"/cohere/v2/chat", "{\"messages\":" CHAT ",\"documents\":[\"a\",\"b\"]}", 1},
         {"/v1/completions", "{\"prompt\":\"a\",\"n\":4095}", GV_SEQUENCES_MAX - 1},
         {"/v1/completions", "{\"prompt\":\"a\",\"n\":4097}", GV_SEQUENCES_MAX},
         {"/v1/completions", "{\"prompt\":[\"a\",\"b\"],\"n\":2147483648}", GV_SEQUENCES_MAX},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        CU_ASSERT_EQUAL(size_of(rows[i].path, rows[i].body).sequence_count, rows[i].count);
+        struct gv_request_size size = size_of(rows[i].path, rows[i].body);
+        CU_ASSERT_EQUAL(gv_request_size_sequences(&size, ~0u), rows[i].count);
     }
 }
 
-GV_SUITE("api/request_size", GV_CASE(sequences_are_prompts_times_samples_up_to_a_limit),
+static void only_the_members_that_an_engine_honors_count(void)
+{
+    struct gv_request_size size = size_of(
+        "/invocations",
+        "{\"prompt\":[\"a\",\"b\"],\"n\":2,\"parameters\":{\"n\":3},\"best_of\":4,\"n_cmpl\":5}");
+    CU_ASSERT_EQUAL(gv_request_size_sequences(&size, 0), 2);
+    CU_ASSERT_EQUAL(gv_request_size_sequences(&size, GV_SAMPLES(N)), 4);
+    CU_ASSERT_EQUAL(gv_request_size_sequences(&size, GV_SAMPLES(NESTED_N)), 6);
+    CU_ASSERT_EQUAL(gv_request_size_sequences(&size, GV_SAMPLES(N) | GV_SAMPLES(BEST_OF)), 8);
+    CU_ASSERT_EQUAL(gv_request_size_sequences(&size, GV_SAMPLES(N_CMPL)), 10);
+}
+
+GV_SUITE("api/request_size", GV_CASE(only_the_members_that_an_engine_honors_count),
+         GV_CASE(sequences_are_prompts_times_samples_up_to_a_limit),
          GV_CASE(all_prompts_of_a_body_count_and_media_by_their_cost),
          GV_CASE(the_largest_limit_of_an_answer_counts))
