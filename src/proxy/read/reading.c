@@ -14,6 +14,21 @@ static enum gv_phase_result refuse(enum gv_problem problem, struct gv_retry_even
     return GV_PHASE_FAILED;
 }
 
+/* May the tenant send the request as it is planned? Asking again for the same plan costs nothing.
+ */
+static enum gv_problem admit(struct gv_request *request)
+{
+    if (request->reading.problem != GV_PROBLEM_NONE) {
+        return request->reading.problem;
+    }
+    if (gv_stored_response_is_foreign(request)) {
+        return GV_PROBLEM_NOT_STORED;
+    }
+    /* At the limit of a provider's model, model_choice.c looks for another model. */
+    bool has_choice = request->plan.provider != NULL && request->model_plans != NULL;
+    return has_choice ? GV_PROBLEM_NONE : gv_tenant_limits_reserve(request);
+}
+
 enum gv_phase_result gv_reading_start(struct gv_request *request, struct gv_retry_event *failure)
 {
     enum gv_problem problem = gv_gate_ask(request);
@@ -42,27 +57,25 @@ enum gv_phase_result gv_reading_resume(struct gv_request *request, struct gv_ret
             return GV_PHASE_WAITING;
         }
     }
+    /* The wait for a model can make engines load it, so the limits come first. */
+    enum gv_problem problem = admit(request);
+    if (problem != GV_PROBLEM_NONE) {
+        return refuse(problem, failure);
+    }
     if (gv_model_wait_continues(request)) {
         return GV_PHASE_WAITING;
     }
-    if (gv_model_wait_end(request)) {
-        if (request->handover != NULL && gv_side_choice_leave_pair(request) != GV_OK) {
-            return refuse(GV_PROBLEM_OVERLOADED, failure);
-        }
-        gv_planning_drop(request);
-        gv_planning_start(request);
-        if (gv_planning_is_running(request)) {
-            return GV_PHASE_WAITING;
-        }
+    if (!gv_model_wait_end(request)) {
+        return GV_PHASE_DONE;
     }
-    enum gv_problem problem = request->reading.problem;
-    if (problem == GV_PROBLEM_NONE && gv_stored_response_is_foreign(request)) {
-        problem = GV_PROBLEM_NOT_STORED;
+    if (request->handover != NULL && gv_side_choice_leave_pair(request) != GV_OK) {
+        return refuse(GV_PROBLEM_OVERLOADED, failure);
     }
-    /* At the limit of a provider's model, model_choice.c looks for another model. */
-    if (problem == GV_PROBLEM_NONE &&
-        (request->plan.provider == NULL || request->model_plans == NULL)) {
-        problem = gv_tenant_limits_reserve(request);
+    gv_planning_drop(request);
+    gv_planning_start(request);
+    if (gv_planning_is_running(request)) {
+        return GV_PHASE_WAITING;
     }
+    problem = admit(request);
     return problem == GV_PROBLEM_NONE ? GV_PHASE_DONE : refuse(problem, failure);
 }

@@ -216,7 +216,28 @@ static void a_tenant_reaches_no_adapter_by_a_path_through_its_own(void)
     gv_world_end(&world);
 }
 
-GV_VIRTUAL_SUITE("node/adapter_loading", GV_CASE(every_adapter_is_served_from_its_first_request),
+static void a_tenant_at_its_token_limit_has_no_adapter_loaded(void)
+{
+    static const char *const paths[] = {"/v1/completions", "/v1/chat/completions", "/v1/messages",
+                                        "/v1/embeddings", "/tokenize"};
+    static const char spent[] = "\"model\":\"m\"";
+    gv_world_start_with(
+        &world, 2, ARGS(VLLM, "--model", "m", "--lora-resolver", "tuned-"),
+        ARGS(NODE, "--tenant-api-keys", "acme:acme", "lab:key", "--tenant-token-limit", "acme=1"));
+    CU_ASSERT_EQUAL(ask_as("acme", paths[0], spent), 200);
+    for (size_t i = 0; i < 100; i++) {
+        char model[64];
+        (void)snprintf(model, sizeof model, "\"model\":\"tuned-acme-%zu\"", i);
+        CU_ASSERT_EQUAL(ask_as("acme", paths[i % (sizeof paths / sizeof paths[0])], model), 429);
+    }
+    CU_ASSERT_EQUAL(ask_as("acme", "/tokenize", spent), 200);
+    ask_and_settle("tuned");
+    CU_ASSERT_EQUAL(count_copies("tuned-acme"), 0);
+    gv_world_end(&world);
+}
+
+GV_VIRTUAL_SUITE("node/adapter_loading", GV_CASE(a_tenant_at_its_token_limit_has_no_adapter_loaded),
+                 GV_CASE(every_adapter_is_served_from_its_first_request),
                  GV_CASE(more_adapters_than_are_loaded_at_a_time_reach_all_ranks),
                  GV_CASE(an_adapter_gets_a_second_engine_and_more_only_under_load),
                  GV_CASE(an_adapter_outlives_its_only_engine),
