@@ -96,6 +96,13 @@ void gv_fan_out_finish(struct gv_fan_out *fan_out)
     do {
         struct gv_fan_out *next = fan_out->next;
         struct gv_response response;
+        while (fan_out->sharer != NULL) {
+            struct gv_fan_out *sharer = fan_out->sharer;
+            fan_out->sharer = sharer->sharer;
+            gv_response_init(&response);
+            fan_out->plan.finish(fan_out, &response);
+            respond(sharer, &response);
+        }
         gv_response_init(&response);
         fan_out->plan.finish(fan_out, &response);
         respond(fan_out, &response);
@@ -195,15 +202,40 @@ static struct gv_fan_out *make(const struct gv_admin_parts *parts,
     return fan_out;
 }
 
+/* The fan-out under way whose response `plan` can share, or NULL. */
+static struct gv_fan_out *find_same(struct gv_fan_outs *all, const struct gv_fan_out_plan *plan,
+                                    const struct gv_worker *const *workers, uint32_t count)
+{
+    for (struct gv_list *at = all->list.next; at != &all->list; at = at->next) {
+        struct gv_fan_out *other = GV_CONTAINER(at, struct gv_fan_out, link);
+        bool is_same = other->plan.finish == plan->finish && other->reply_count == count &&
+                       other->pending_count > 0;
+        for (uint32_t i = 0; is_same && i < count; i++) {
+            is_same = strcmp(other->replies[i].worker->url, workers[i]->url) == 0;
+        }
+        if (is_same) {
+            return other;
+        }
+    }
+    return NULL;
+}
+
 struct gv_fan_out *gv_fan_out_new(const struct gv_admin_parts *parts,
                                   const struct gv_fan_out_plan *plan,
                                   const struct gv_registry_view *view,
                                   const struct gv_worker *const *workers, uint32_t count,
                                   struct gv_response *response)
 {
-    struct gv_fan_out *fan_out = make(parts, plan, view, count, response);
+    struct gv_fan_out *same =
+        plan->is_shared ? find_same(parts->fan_outs, plan, workers, count) : NULL;
+    struct gv_fan_out *fan_out = make(parts, plan, view, same != NULL ? 0 : count, response);
     if (fan_out == NULL) {
         return NULL;
+    }
+    if (same != NULL) {
+        fan_out->sharer = same->sharer;
+        same->sharer = fan_out;
+        return fan_out;
     }
     for (uint32_t i = 0; i < count; i++) {
         fan_out->replies[i].fan_out = fan_out;

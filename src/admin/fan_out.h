@@ -39,7 +39,10 @@ struct gv_fan_out_plan {
     uint32_t pending_max;     /* requests under way at a time; 0: 32 */
     struct gv_fan_out *after; /* nothing is sent until this one has finished; may be NULL */
     void (*finish)(struct gv_fan_out *fan_out, struct gv_response *response);
-    struct gv_slice body;   /* JSON, copied; may be empty */
+    struct gv_slice body; /* JSON, copied; may be empty */
+    /* Callers without a key cannot be limited. So while the same workers are being asked for the
+     * same `finish`, a further caller gets that response too. */
+    bool is_shared;
     bool asks_nodes;        /* the targets are other nodes, numbered by the caller */
     bool is_admin;          /* the path is one for which engines may want --worker-admin-api-key */
     const char *api_key;    /* in place of those of the targets, or NULL; may point into `state` */
@@ -62,7 +65,8 @@ struct gv_fan_out {
     uint32_t reply_count;
     uint32_t sent_count;
     uint32_t pending_count;
-    struct gv_fan_out *next; /* borrowed: the fan-out that waits for this one; NULL: none */
+    struct gv_fan_out *next;   /* borrowed: the fan-out that waits for this one; NULL: none */
+    struct gv_fan_out *sharer; /* borrowed: the next one that gets this one's response, or NULL */
     void (*on_done)(void *owner, struct gv_response *response); /* NULL: forgotten */
     void *owner;
     struct gv_audit audit; /* written with the response, if is_admitted */

@@ -143,7 +143,8 @@ struct gv_fan_out *gv_engine_api_model_info(const struct gv_admin_parts *parts,
                                                 .path = "/model_info",
                                                 .second_path = "/get_model_info",
                                                 .timeout_ms = READ_TIMEOUT_MS,
-                                                .finish = finish_model_info};
+                                                .finish = finish_model_info,
+                                                .is_shared = true};
     return ask_one(parts, gv_auth_allowlist(parts, request), &plan, response);
 }
 
@@ -155,7 +156,8 @@ struct gv_fan_out *gv_engine_api_server_info(const struct gv_admin_parts *parts,
                                                 .path = "/server_info",
                                                 .second_path = "/get_server_info",
                                                 .timeout_ms = READ_TIMEOUT_MS,
-                                                .finish = finish_server_info};
+                                                .finish = finish_server_info,
+                                                .is_shared = true};
     return ask_one(parts, gv_auth_allowlist(parts, request), &plan, response);
 }
 
@@ -200,7 +202,8 @@ struct gv_fan_out *gv_engine_api_health_generate(const struct gv_admin_parts *pa
     static const struct gv_fan_out_plan plan = {.method = "GET",
                                                 .path = "/health_generate",
                                                 .timeout_ms = GENERATE_TIMEOUT_MS,
-                                                .finish = finish_generate};
+                                                .finish = finish_generate,
+                                                .is_shared = true};
     (void)request;
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     if (view->ready_count[GV_POOL_REGULAR] > 0 || !gv_proxy_has_pairs(parts->shared, view)) {
