@@ -15,6 +15,7 @@
 #include "grapevine/admin/server.h"
 #include "grapevine/base/buf.h"
 #include "grapevine/http/form.h"
+#include "grapevine/proxy/access/principal.h"
 
 #include <jansson.h>
 
@@ -24,17 +25,17 @@
 
 struct gv_admin_request {
     enum gv_method method;
-    const char *path;          /* borrowed; without query */
-    const char *query;         /* borrowed; "" without */
-    const char *authorization; /* borrowed; "" without, as the next three */
+    const char *path;  /* borrowed; without query */
+    const char *query; /* borrowed; "" without */
+    const char *key;   /* borrowed: the API key that it shows; "" without, as the next three */
     const char *content_type;
     const char *origin;
     const char *host;
-    struct gv_slice body;   /* borrowed */
-    struct gv_addr peer;    /* of the client */
-    struct gv_slice tenant; /* borrowed; as the data port has found it, like `has_key` */
-    bool has_key;
-    bool hides_key; /* engines must not get `authorization` */
+    struct gv_slice body; /* borrowed */
+    struct gv_addr peer;  /* of the client */
+    struct gv_principal principal;
+    struct gv_slice tenant; /* borrowed; as the data port has found it, also in a trusted header */
+    bool hides_key;         /* engines must not get `key` */
     bool is_from_data_port;
     bool accepts_gzip;
 };

@@ -43,13 +43,13 @@ static void find_url_by_id(struct gv_registry *registry, const char *id,
 }
 
 void gv_audit_init(struct gv_audit *audit, const struct gv_admin_parts *parts,
-                   const struct gv_admin_request *request, const struct gv_auth_caller *caller,
-                   bool is_admitted)
+                   const struct gv_admin_request *request, bool is_admitted)
 {
     struct gv_slice path = gv_slice_text(request->path);
     *audit = (struct gv_audit){.method = request->method,
                                .peer = request->peer,
-                               .caller = *caller,
+                               .operator_id = request->principal.operator_id,
+                               .operator_name = request->principal.operator_name,
                                .is_admitted = is_admitted};
     (void)snprintf(audit->path, sizeof audit->path, "%s", request->path);
     if (!is_admitted) {
@@ -71,7 +71,7 @@ void gv_audit_init(struct gv_audit *audit, const struct gv_admin_parts *parts,
 void gv_audit_write(const struct gv_audit *audit, const struct gv_response *response)
 {
     char peer[GV_ADDR_TEXT_BYTES];
-    bool has_name = audit->caller.id.len > 0;
+    bool has_name = audit->operator_id.len > 0;
     uint16_t status = response->problem != GV_PROBLEM_NONE ? gv_problem_status(response->problem)
                                                            : response->status;
     /* Event: A request to change something through the admin API. It is a warning if the caller's
@@ -80,8 +80,8 @@ void gv_audit_write(const struct gv_audit *audit, const struct gv_response *resp
     gv_log(audit->is_admitted ? GV_LOG_INFO : GV_LOG_WARN, "admin.audit",
            GV_STR("method", gv_method_name(audit->method)), GV_STR("path", audit->path),
            GV_STR("peer", gv_addr_format(&audit->peer, peer)),
-           GV_BYTES("key_id", has_name ? audit->caller.id : gv_slice_text("-")),
-           GV_BYTES("key_name", has_name ? audit->caller.name : gv_slice_text("-")),
+           GV_BYTES("key_id", has_name ? audit->operator_id : gv_slice_text("-")),
+           GV_BYTES("key_name", has_name ? audit->operator_name : gv_slice_text("-")),
            GV_STR("outcome", audit->is_admitted ? "admitted" : "refused"),
            GV_STR("url", audit->url[0] != '\0' ? audit->url : NULL), GV_UINT("status", status),
            GV_STR("result", status < 300 ? "done" : "failed"));

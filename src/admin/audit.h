@@ -17,14 +17,12 @@ struct gv_audit {
     char path[GV_AUDIT_TEXT_BYTES];
     char url[GV_WORKER_URL_MAX]; /* of the worker; "": the request is about none that is known */
     struct gv_addr peer;
-    struct gv_auth_caller
-        caller; /* earlier configurations stay in memory, so it outlasts a reload */
+    struct gv_slice operator_id, operator_name; /* as in struct gv_principal */
     bool is_admitted;
 };
 
 void gv_audit_init(struct gv_audit *audit, const struct gv_admin_parts *parts,
-                   const struct gv_admin_request *request, const struct gv_auth_caller *caller,
-                   bool is_admitted);
+                   const struct gv_admin_request *request, bool is_admitted);
 
 /** Log the entry as admin.audit, with the status of `response`. */
 void gv_audit_write(const struct gv_audit *audit, const struct gv_response *response);

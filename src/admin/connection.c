@@ -15,13 +15,12 @@
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/proxy.h"
 
-#define TARGET_MAX        8192u
-#define HEADER_MAX        300u /* of a short header; the longest host name has 253 bytes */
-#define AUTHORIZATION_MAX (GV_API_KEY_BYTES_MAX + 32u) /* with the scheme */
-#define SMALL_BODY_BYTES  (64u * 1024) /* needs no budget: an overloaded node stays manageable */
-#define LINGER_MS         1000u
-#define QUEUE_HIGH        (1024u * 1024)      /* of responses that the client does not read */
-#define AHEAD_MAX         (16u * 1024 * 1024) /* one read, and the rest of the one before it */
+#define TARGET_MAX       8192u
+#define HEADER_MAX       300u         /* of a short header; the longest host name has 253 bytes */
+#define SMALL_BODY_BYTES (64u * 1024) /* needs no budget: an overloaded node stays manageable */
+#define LINGER_MS        1000u
+#define QUEUE_HIGH       (1024u * 1024)      /* of responses that the client does not read */
+#define AHEAD_MAX        (16u * 1024 * 1024) /* one read, and the rest of the one before it */
 
 struct connection {
     struct gv_admin_connections *set; /* borrowed */
@@ -42,7 +41,8 @@ struct connection {
     bool is_feeding;
     char path[TARGET_MAX];
     char query[TARGET_MAX];
-    char authorization[AUTHORIZATION_MAX];
+    struct gv_principal principal;
+    char key[GV_API_KEY_BYTES_MAX + 1];
     char content_type[HEADER_MAX];
     char origin[HEADER_MAX];
     char host[HEADER_MAX];
@@ -110,7 +110,8 @@ static struct gv_admin_request request_of(const struct connection *connection)
     return (struct gv_admin_request){.method = connection->method,
                                      .path = connection->path,
                                      .query = connection->query,
-                                     .authorization = connection->authorization,
+                                     .key = connection->key,
+                                     .principal = connection->principal,
                                      .content_type = connection->content_type,
                                      .origin = connection->origin,
                                      .host = connection->host,
@@ -126,7 +127,9 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     connection->keep_alive = head->keep_alive;
     connection->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "Accept-Encoding"));
     gv_buf_clear(&connection->body);
-    copy_header(head, "Authorization", connection->authorization, sizeof connection->authorization);
+    const struct gv_proxy_shared *shared = connection->set->parts->shared;
+    gv_principal_find(shared->config, shared->tenants, head, &connection->principal);
+    (void)gv_slice_copy_text(gv_principal_key(head), connection->key, sizeof connection->key);
     copy_header(head, "Content-Type", connection->content_type, sizeof connection->content_type);
     copy_header(head, "Origin", connection->origin, sizeof connection->origin);
     copy_header(head, "Host", connection->host, sizeof connection->host);
@@ -138,7 +141,7 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     connection->keeps_body =
         !connection->set->probes_only && gv_routes_reads_body(connection->set->parts, &request);
     if (connection->keeps_body) {
-        connection->budget_bytes = gv_proxy_buffer_budget(connection->set->parts->shared->config);
+        connection->budget_bytes = gv_proxy_buffer_budget(shared->config);
     }
     if (head->expect_continue) {
         static const char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";

@@ -59,7 +59,7 @@ struct gv_other_nodes *gv_other_nodes_new(const struct gv_admin_parts *parts,
     }
     gv_mesh_view_deinit(&view);
     if (list != NULL) {
-        struct gv_slice key = gv_head_bearer(gv_slice_text(request->authorization));
+        struct gv_slice key = gv_slice_text(request->key);
         (void)gv_slice_copy_text(key, list->api_key, sizeof list->api_key);
         bool has_tls = (request->is_from_data_port ? shared->client_tls : parts->tls) != NULL;
         choose(shared->config, list, has_tls && key.len > 0, asked_max);

@@ -1,6 +1,6 @@
 /*
- * routes.c - the table of all paths that admin serves, with their handlers and what they need of a
- * caller.
+ * routes.c - the table of all paths that admin serves, with their handlers, who may call them,
+ * and what a tenant is charged for them.
  *
  * tools/reference makes the OpenAPI document from this table. It fails until a new row is described
  * in tools/generators/admin/.
@@ -28,89 +28,93 @@
 struct route {
     enum gv_method method;
     const char *path; /* "{id}" stands for one segment, a trailing "{path}" for one or more */
-    enum gv_auth_need need;
+    struct gv_route_rule rule;
     gv_handler_fn handle;
     gv_fan_out_handler_fn fan_out; /* in place of `handle`, when workers must be asked */
 };
 
-#define LOCAL(name, path, need, handler)                                                           \
+#define LOCAL(name, path, need, charge, handler)                                                   \
     {                                                                                              \
-        GV_METHOD_##name, path, GV_AUTH_##need, handler, NULL                                      \
+        GV_METHOD_##name, path, {GV_AUTH_##need, GV_CHARGE_##charge}, handler, NULL                \
     }
-#define FAN_OUT(name, path, need, handler)                                                         \
+#define FAN_OUT(name, path, need, charge, handler)                                                 \
     {                                                                                              \
-        GV_METHOD_##name, path, GV_AUTH_##need, NULL, handler                                      \
+        GV_METHOD_##name, path, {GV_AUTH_##need, GV_CHARGE_##charge}, NULL, handler                \
     }
 
 static const struct route routes[] = {
-    LOCAL(GET, "/metrics", METRICS, gv_metrics_api_get),
-    LOCAL(GET, "/health", NOTHING, gv_info_api_alive),
-    LOCAL(GET, "/liveness", NOTHING, gv_info_api_alive),
-    LOCAL(GET, "/readiness", NOTHING, gv_info_api_readiness),
-    LOCAL(GET, "/v1/models", NO_WRONG, gv_info_api_models),
-    LOCAL(GET, "/v1/models/{path}", NO_WRONG, gv_info_api_model),
-    FAN_OUT(GET, "/get_model_info", NO_WRONG, gv_engine_api_model_info),
-    FAN_OUT(GET, "/get_server_info", NO_WRONG, gv_engine_api_server_info),
-    FAN_OUT(GET, "/health_generate", NO_WRONG, gv_engine_api_health_generate),
-    FAN_OUT(POST, "/flush_cache", CHANGE, gv_engine_api_flush),
-    FAN_OUT(GET, "/get_loads", READ, gv_engine_api_loads),
-    FAN_OUT(GET, "/engine_metrics", METRICS, gv_engine_metrics_api_get),
-    LOCAL(GET, "/workers", READ, gv_workers_api_list),
-    LOCAL(POST, "/workers", CHANGE, gv_workers_api_add),
-    LOCAL(GET, "/workers/{id}", READ, gv_workers_api_get),
-    LOCAL(PUT, "/workers/{id}", CHANGE, gv_workers_api_replace),
-    LOCAL(PATCH, "/workers/{id}", CHANGE, gv_workers_api_change),
-    LOCAL(DELETE, "/workers/{id}", CHANGE, gv_workers_api_remove),
-    LOCAL(POST, "/add_worker", CHANGE, gv_legacy_workers_api_add),
-    LOCAL(POST, "/remove_worker", CHANGE, gv_legacy_workers_api_remove),
-    LOCAL(GET, "/list_workers", READ, gv_legacy_workers_api_list),
-    FAN_OUT(GET, "/v1/rl/workers", READ, gv_rl_api_describe),
-    FAN_OUT(GET, "/v1/rl/workers/{id}", READ, gv_rl_api_describe),
-    FAN_OUT(GET, "/v1/rl/workers/{id}/engine/{path}", CHANGE, gv_rl_api_call_one),
-    FAN_OUT(POST, "/v1/rl/workers/{id}/engine/{path}", CHANGE, gv_rl_api_call_one),
-    FAN_OUT(GET, "/v1/rl/engine/{path}", CHANGE, gv_rl_api_call_selected),
-    FAN_OUT(POST, "/v1/rl/engine/{path}", CHANGE, gv_rl_api_call_selected),
-    FAN_OUT(POST, "/finish_session", CHANGE, gv_rollouts_api_finish_session),
-    LOCAL(POST, GV_FINISH_SESSION_PATH, CHANGE, gv_rollouts_api_finish_session_here),
-    LOCAL(POST, GV_ABORT_WAITING_PATH, CHANGE, gv_rollouts_api_abort_here),
-    LOCAL(GET, "/grapevine/v1/status", READ, gv_cluster_api_status),
-    LOCAL(GET, "/grapevine/v1/nodes", READ, gv_cluster_api_nodes),
-    LOCAL(POST, "/grapevine/v1/nodes/forget", CHANGE, gv_cluster_api_forget),
-    LOCAL(GET, "/grapevine/v1/workers", READ, gv_cluster_api_workers),
-    LOCAL(PUT, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
-    LOCAL(DELETE, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
-    LOCAL(GET, "/grapevine/v1/trees", READ, gv_cluster_api_trees),
-    LOCAL(GET, "/grapevine/v1/queues", READ, gv_queue_state_get),
-    LOCAL(GET, "/grapevine/v1/tenants", READ, gv_tenants_api_get),
-    LOCAL(GET, "/grapevine/v1/providers", READ, gv_providers_api_get),
-    LOCAL(GET, "/grapevine/v1/sessions", READ, gv_sessions_api_list),
-    LOCAL(GET, "/grapevine/v1/sessions/{id}", READ, gv_sessions_api_get),
-    LOCAL(GET, "/grapevine/v1/digest", READ, gv_cluster_api_digest),
-    LOCAL(GET, "/grapevine/v1/doctor", READ, gv_doctor_check_node),
-    FAN_OUT(POST, "/grapevine/v1/doctor", READ, gv_doctor_try_engines),
-    LOCAL(GET, "/grapevine/v1/keys", READ, gv_keys_api_list),
-    LOCAL(POST, "/grapevine/v1/keys/install", CHANGE, gv_keys_api_install),
-    LOCAL(POST, "/grapevine/v1/keys/use", CHANGE, gv_keys_api_use),
-    LOCAL(POST, "/grapevine/v1/keys/retire", CHANGE, gv_keys_api_retire),
-    LOCAL(GET, "/grapevine/v1/config", READ, gv_config_api_get),
-    LOCAL(POST, "/grapevine/v1/reload", CHANGE, gv_config_api_reload),
-    LOCAL(GET, "/grapevine/v1/models", READ, gv_models_api_list),
-    LOCAL(POST, "/grapevine/v1/models", CHANGE, gv_models_api_edit),
-    LOCAL(GET, "/grapevine/v1/settings", READ, gv_settings_api_list),
-    LOCAL(PUT, "/grapevine/v1/settings/{id}", CHANGE, gv_settings_api_put),
-    LOCAL(DELETE, "/grapevine/v1/settings/{id}", CHANGE, gv_settings_api_delete),
-    LOCAL(POST, "/grapevine/v1/explain", READ, gv_explain_api_run),
-    FAN_OUT(GET, "/grapevine/v1/overview", READ, gv_dashboard_overview),
-    LOCAL(GET, GV_LOCAL_REPORT_PATH, READ, gv_dashboard_report),
-    LOCAL(GET, "/grapevine/v1/openapi.json", NOTHING, gv_openapi_get),
-    LOCAL(GET, "/grapevine/dashboard", NOTHING, gv_dashboard_file),
-    LOCAL(GET, "/grapevine/dashboard.css", NOTHING, gv_dashboard_file),
-    LOCAL(GET, "/grapevine/dashboard.js", NOTHING, gv_dashboard_file),
-    LOCAL(GET, "/grapevine/dashboard/{id}", NOTHING, gv_dashboard_file),
+    LOCAL(GET, "/metrics", METRICS, FREE, gv_metrics_api_get),
+    LOCAL(GET, "/health", NOTHING, FREE, gv_info_api_alive),
+    LOCAL(GET, "/liveness", NOTHING, FREE, gv_info_api_alive),
+    LOCAL(GET, "/readiness", NOTHING, FREE, gv_info_api_readiness),
+    LOCAL(GET, "/v1/models", NO_WRONG, FREE, gv_info_api_models),
+    LOCAL(GET, "/v1/models/{path}", NO_WRONG, FREE, gv_info_api_model),
+    FAN_OUT(GET, "/get_model_info", NO_WRONG, REQUEST, gv_engine_api_model_info),
+    FAN_OUT(GET, "/get_server_info", NO_WRONG, REQUEST, gv_engine_api_server_info),
+    FAN_OUT(GET, "/health_generate", NO_WRONG, REQUEST, gv_engine_api_health_generate),
+    FAN_OUT(POST, "/flush_cache", CHANGE, FREE, gv_engine_api_flush),
+    FAN_OUT(GET, "/get_loads", READ, FREE, gv_engine_api_loads),
+    FAN_OUT(GET, "/engine_metrics", METRICS, FREE, gv_engine_metrics_api_get),
+    LOCAL(GET, "/workers", READ, FREE, gv_workers_api_list),
+    LOCAL(POST, "/workers", CHANGE, FREE, gv_workers_api_add),
+    LOCAL(GET, "/workers/{id}", READ, FREE, gv_workers_api_get),
+    LOCAL(PUT, "/workers/{id}", CHANGE, FREE, gv_workers_api_replace),
+    LOCAL(PATCH, "/workers/{id}", CHANGE, FREE, gv_workers_api_change),
+    LOCAL(DELETE, "/workers/{id}", CHANGE, FREE, gv_workers_api_remove),
+    LOCAL(POST, "/add_worker", CHANGE, FREE, gv_legacy_workers_api_add),
+    LOCAL(POST, "/remove_worker", CHANGE, FREE, gv_legacy_workers_api_remove),
+    LOCAL(GET, "/list_workers", READ, FREE, gv_legacy_workers_api_list),
+    FAN_OUT(GET, "/v1/rl/workers", READ, FREE, gv_rl_api_describe),
+    FAN_OUT(GET, "/v1/rl/workers/{id}", READ, FREE, gv_rl_api_describe),
+    FAN_OUT(GET, "/v1/rl/workers/{id}/engine/{path}", CHANGE, FREE, gv_rl_api_call_one),
+    FAN_OUT(POST, "/v1/rl/workers/{id}/engine/{path}", CHANGE, FREE, gv_rl_api_call_one),
+    FAN_OUT(GET, "/v1/rl/engine/{path}", CHANGE, FREE, gv_rl_api_call_selected),
+    FAN_OUT(POST, "/v1/rl/engine/{path}", CHANGE, FREE, gv_rl_api_call_selected),
+    FAN_OUT(POST, "/finish_session", CHANGE, FREE, gv_rollouts_api_finish_session),
+    LOCAL(POST, GV_FINISH_SESSION_PATH, CHANGE, FREE, gv_rollouts_api_finish_session_here),
+    LOCAL(POST, GV_ABORT_WAITING_PATH, CHANGE, FREE, gv_rollouts_api_abort_here),
+    LOCAL(GET, "/grapevine/v1/status", READ, FREE, gv_cluster_api_status),
+    LOCAL(GET, "/grapevine/v1/nodes", READ, FREE, gv_cluster_api_nodes),
+    LOCAL(POST, "/grapevine/v1/nodes/forget", CHANGE, FREE, gv_cluster_api_forget),
+    LOCAL(GET, "/grapevine/v1/workers", READ, FREE, gv_cluster_api_workers),
+    LOCAL(PUT, "/grapevine/v1/drained/{id}", CHANGE, FREE, gv_workers_api_drain),
+    LOCAL(DELETE, "/grapevine/v1/drained/{id}", CHANGE, FREE, gv_workers_api_drain),
+    LOCAL(GET, "/grapevine/v1/trees", READ, FREE, gv_cluster_api_trees),
+    LOCAL(GET, "/grapevine/v1/queues", READ, FREE, gv_queue_state_get),
+    LOCAL(GET, "/grapevine/v1/tenants", READ, FREE, gv_tenants_api_get),
+    LOCAL(GET, "/grapevine/v1/providers", READ, FREE, gv_providers_api_get),
+    LOCAL(GET, "/grapevine/v1/sessions", READ, FREE, gv_sessions_api_list),
+    LOCAL(GET, "/grapevine/v1/sessions/{id}", READ, FREE, gv_sessions_api_get),
+    LOCAL(GET, "/grapevine/v1/digest", READ, FREE, gv_cluster_api_digest),
+    LOCAL(GET, "/grapevine/v1/doctor", READ, FREE, gv_doctor_check_node),
+    FAN_OUT(POST, "/grapevine/v1/doctor", READ, FREE, gv_doctor_try_engines),
+    LOCAL(GET, "/grapevine/v1/keys", READ, FREE, gv_keys_api_list),
+    LOCAL(POST, "/grapevine/v1/keys/install", CHANGE, FREE, gv_keys_api_install),
+    LOCAL(POST, "/grapevine/v1/keys/use", CHANGE, FREE, gv_keys_api_use),
+    LOCAL(POST, "/grapevine/v1/keys/retire", CHANGE, FREE, gv_keys_api_retire),
+    LOCAL(GET, "/grapevine/v1/config", READ, FREE, gv_config_api_get),
+    LOCAL(POST, "/grapevine/v1/reload", CHANGE, FREE, gv_config_api_reload),
+    LOCAL(GET, "/grapevine/v1/models", READ, FREE, gv_models_api_list),
+    LOCAL(POST, "/grapevine/v1/models", CHANGE, FREE, gv_models_api_edit),
+    LOCAL(GET, "/grapevine/v1/settings", READ, FREE, gv_settings_api_list),
+    LOCAL(PUT, "/grapevine/v1/settings/{id}", CHANGE, FREE, gv_settings_api_put),
+    LOCAL(DELETE, "/grapevine/v1/settings/{id}", CHANGE, FREE, gv_settings_api_delete),
+    LOCAL(POST, "/grapevine/v1/explain", READ, FREE, gv_explain_api_run),
+    FAN_OUT(GET, "/grapevine/v1/overview", READ, FREE, gv_dashboard_overview),
+    LOCAL(GET, GV_LOCAL_REPORT_PATH, READ, FREE, gv_dashboard_report),
+    LOCAL(GET, "/grapevine/v1/openapi.json", NOTHING, FREE, gv_openapi_get),
+    LOCAL(GET, "/grapevine/dashboard", NOTHING, FREE, gv_dashboard_file),
+    LOCAL(GET, "/grapevine/dashboard.css", NOTHING, FREE, gv_dashboard_file),
+    LOCAL(GET, "/grapevine/dashboard.js", NOTHING, FREE, gv_dashboard_file),
+    LOCAL(GET, "/grapevine/dashboard/{id}", NOTHING, FREE, gv_dashboard_file),
 };
 
 /* Any path of engines that goes to all workers. */
-static const struct route all_workers = FAN_OUT(POST, "", CHANGE, gv_all_workers_api_ask);
+static const struct route all_workers = FAN_OUT(POST, "", CHANGE, FREE, gv_all_workers_api_ask);
+
+/* Ollama's lists of models, which the data port merges from all workers. */
+static const struct route model_lists =
+    FAN_OUT(GET, "", INFERENCE, REQUEST, gv_model_lists_api_get);
 
 static bool matches(const struct route *route, const char *path)
 {
@@ -168,13 +172,12 @@ static struct gv_fan_out *serve(const struct route *route, const struct gv_admin
                                 const struct gv_admin_request *request,
                                 struct gv_response *response)
 {
-    struct gv_auth_caller caller;
-    bool is_admitted = gv_auth_admit(parts, request, route->need, &caller, response);
-    if (route->need != GV_AUTH_CHANGE) {
+    bool is_admitted = gv_auth_admit(parts, request, route->rule.need, response);
+    if (route->rule.need != GV_AUTH_CHANGE) {
         return is_admitted ? call_handler(route, parts, request, response) : NULL;
     }
     struct gv_audit audit;
-    gv_audit_init(&audit, parts, request, &caller, is_admitted);
+    gv_audit_init(&audit, parts, request, is_admitted);
     struct gv_fan_out *fan_out = is_admitted ? call_handler(route, parts, request, response) : NULL;
     if (fan_out == NULL) {
         gv_audit_write(&audit, response);
@@ -236,7 +239,7 @@ struct gv_fan_out *gv_routes_handle(const struct gv_admin_parts *parts,
     }
     if (request->is_from_data_port &&
         gv_path_is_model_list(request->method, gv_slice_text(request->path))) {
-        return gv_model_lists_api_get(parts, request, response);
+        route = &model_lists;
     }
     if (route == NULL) {
         list_methods(request->path, response->allow, sizeof response->allow);
@@ -253,6 +256,22 @@ bool gv_admin_has_route(const char *path)
     bool is_known;
     (void)find_route(GV_METHOD_GET, path, &is_known);
     return is_known || strncmp(path, "/grapevine/", 11) == 0 || strncmp(path, "/workers/", 9) == 0;
+}
+
+/* A method that a path lacks has the rule of its GET, so that the caller gets a 405. Only those who
+ * may read learn which other paths there are. */
+struct gv_route_rule gv_admin_rule_of(enum gv_method method, const char *path)
+{
+    if (gv_path_is_model_list(method, gv_slice_text(path))) {
+        return model_lists.rule;
+    }
+    bool is_known;
+    const struct route *route = find_any_route(method, path, &is_known);
+    if (route != NULL) {
+        return route->rule;
+    }
+    route = find_route(GV_METHOD_GET, path, &is_known);
+    return (struct gv_route_rule){route != NULL ? route->rule.need : GV_AUTH_READ, GV_CHARGE_FREE};
 }
 
 bool gv_admin_takes_body(enum gv_method method, const char *path)
@@ -277,11 +296,10 @@ bool gv_routes_reads_body(const struct gv_admin_parts *parts,
         return false;
     }
     bool is_known;
-    struct gv_auth_caller caller;
     struct gv_response refusal;
     gv_response_init(&refusal);
     const struct route *route = find_any_route(request->method, request->path, &is_known);
-    bool is_admitted = gv_auth_admit(parts, request, route->need, &caller, &refusal);
+    bool is_admitted = gv_auth_admit(parts, request, route->rule.need, &refusal);
     gv_response_deinit(&refusal);
     return is_admitted;
 }

@@ -107,6 +107,7 @@ const struct gv_proxy_events gv_node_proxy_events = {.publish = publish,
                                                      .has_started = has_started,
                                                      .local = answer_local,
                                                      .has_route = gv_admin_has_route,
+                                                     .rule_of = gv_admin_rule_of,
                                                      .takes_body = gv_admin_takes_body};
 
 static void on_opinion(void *owner, const struct gv_worker *worker)

@@ -1,5 +1,6 @@
 /* rig.c - see rig.h. */
 #include "support/rig.h"
+#include "grapevine/admin/server.h"
 #include "grapevine/proxy/tenants.h"
 #include "grapevine/routing/admission/queues.h"
 
@@ -38,7 +39,7 @@ static void on_local(void *owner, struct gv_local_call *call)
 }
 
 static const struct gv_proxy_events events = {
-    .publish = on_publish, .is_ready = on_is_ready, .local = on_local};
+    .publish = on_publish, .is_ready = on_is_ready, .local = on_local, .rule_of = gv_admin_rule_of};
 
 static void set_config(struct gv_config *config)
 {

@@ -96,6 +96,20 @@ ACCESS = {
     ),
 }
 
+
+@dataclass(frozen=True)
+class Rule:
+    """A struct gv_route_rule."""
+
+    access: Access
+    is_charged: bool
+
+
+CHARGES = {"FREE": False, "REQUEST": True}
+AT_LIMIT = Refusal(
+    429, "tenant_rate_limited", "At the data port, the caller is a tenant that has used up its requests."
+)
+
 NODE = text("The node for which the request is meant. Any other node answers 421 and changes nothing.")
 WRONG_NODE = Refusal(421, "WRONG_NODE", "`node` names another node.", "PlainError")
 BAD_TARGET = Refusal(400, "bad_target", "Path or query have a malformed escape, or `%00`.")
@@ -107,21 +121,21 @@ def admin_source(tree: Tree) -> str:
     return "\n".join(path.read_text(encoding="utf-8") for path in files)
 
 
-def read_routes(tree: Tree, source: str) -> dict[str, Access]:
-    """Each "METHOD PATH" of the table, with what it needs of a caller."""
+def read_routes(tree: Tree, source: str) -> dict[str, Rule]:
+    """Each "METHOD PATH" of the table, with who may call it and what it is charged."""
     rows = tree.read(ROUTES).partition("struct route routes[] = {\n")[2].partition("\n};")[0]
     macros = dict(re.findall(r'#define (\w+) +"(/[^"]*)"', source))
     routes = {}
     for row in re.sub(r"/\*.*?\*/", "", rows, flags=re.S).split("),"):
-        found = re.fullmatch(r'\s*\w+\((\w+),\s+(?:"([^"]+)"|(\w+)),\s+(\w+),\s+\w+', row)
-        if found and (found[2] or found[3] in macros) and found[4] in ACCESS:
-            routes[f"{found[1]} {found[2] or macros[found[3]]}"] = ACCESS[found[4]]
+        found = re.fullmatch(r'\s*\w+\((\w+),\s+(?:"([^"]+)"|(\w+)),\s+(\w+),\s+(\w+),\s+\w+', row)
+        if found and (found[2] or found[3] in macros) and found[4] in ACCESS and found[5] in CHARGES:
+            routes[f"{found[1]} {found[2] or macros[found[3]]}"] = Rule(ACCESS[found[4]], CHARGES[found[5]])
         elif row.strip():
             raise SourceError(f"{ROUTES}: tools/generators/admin_api.py cannot read the row {row.strip()})")
     return routes
 
 
-def check(routes: dict[str, Access], source: str) -> None:
+def check(routes: dict[str, Rule], source: str) -> None:
     described = {route: operation for group in GROUPS.values() for route, operation in group.items()}
     in_code = set(re.findall(r'gv_request_parameter\(\s*request,\s*"(\w+)"', source))
     in_text = {"node", *(name for operation in described.values() for name in operation.query)}
@@ -170,17 +184,19 @@ def responses(operation: Operation, refusals: list[Refusal]) -> Json:
     return {**dict(sorted(by_status.items())), "default": {"$ref": "#/components/responses/OtherError"}}
 
 
-def describe(path: str, group: str, operation: Operation, access: Access) -> Json:
+def describe(path: str, group: str, operation: Operation, rule: Rule) -> Json:
+    access = rule.access
     parameters = [parameter(name, "path", operation.segment or text()) for name in re.findall(r"\{(\w+)\}", path)]
     parameters += [parameter(name, "query", schema) for name, schema in operation.query.items()]
-    refusals = [*operation.refusals, *access.refusals, BAD_TARGET]
+    refusals = [*operation.refusals, *access.refusals, *([AT_LIMIT] if rule.is_charged else []), BAD_TARGET]
     if path.startswith("/grapevine/"):
         parameters.append({"$ref": "#/components/parameters/node"})
         refusals.append(WRONG_NODE)
     described: Json = {"operationId": operation.name, "tags": [group], "summary": operation.summary}
     if operation.description:
         described["description"] = " ".join(operation.description.split())
-    described |= {"x-access": access.name, "security": access.security, "parameters": parameters}
+    described |= {"x-access": access.name, "x-charge": "request" if rule.is_charged else "none"}
+    described |= {"security": access.security, "parameters": parameters}
     if operation.body is not None:
         example = {"example": operation.example} if operation.example else {}
         described["requestBody"] = {"required": True, "content": {JSON: {"schema": operation.body, **example}}}
@@ -188,14 +204,17 @@ def describe(path: str, group: str, operation: Operation, access: Access) -> Jso
     return {**described, "responses": responses(operation, refusals)}
 
 
-def document(routes: dict[str, Access]) -> Json:
+def document(routes: dict[str, Rule]) -> Json:
     paths: Json = {}
     for group, operations in GROUPS.items():
         for route, operation in operations.items():
             method, path = route.split()
             paths.setdefault(path, {})[method.lower()] = describe(path, group, operation, routes[route])
     levels = "\n".join(f"- `{access.name}`: {access.meaning}" for access in ACCESS.values())
-    keys = f"A key is sent as `Authorization: Bearer KEY`. Each route has one of these levels of access:\n\n{levels}"
+    keys = (
+        "A key is sent as `Authorization: Bearer KEY` or `x-api-key: KEY`. "
+        f"Each route has one of these levels of access:\n\n{levels}"
+    )
     other = "Errors that any request can get, such as malformed HTTP or an overloaded node."
     return {
         "openapi": "3.1.0",

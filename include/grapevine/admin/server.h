@@ -84,6 +84,9 @@ struct gv_addr gv_admin_address(const struct gv_admin *admin);
 /** Is there a handler for this path, with any method? Any thread. */
 bool gv_admin_has_route(const char *path);
 
+/** Who may send this request to the data port, and what is it charged? Any thread. */
+struct gv_route_rule gv_admin_rule_of(enum gv_method method, const char *path);
+
 /** Does a request with this method and path have a body that is read? Any thread. */
 bool gv_admin_takes_body(enum gv_method method, const char *path);
 

@@ -14,6 +14,7 @@
 #include "grapevine/base/addr.h"
 #include "grapevine/http/head.h"
 #include "grapevine/http/problem.h"
+#include "grapevine/proxy/access/principal.h"
 
 /* Limit of requests, in bytes: The body of a request that the node serves itself. Beyond: 413. Such
  * a body may not be compressed either (415). */
@@ -30,18 +31,18 @@
 /* The call owns all its texts. They are NUL-terminated and never NULL. */
 struct gv_local_call {
     enum gv_method method;
-    char *path;          /* without query, as sent (not percent-decoded) */
-    char *query;         /* after '?'; "" without */
-    char *authorization; /* value of the header; "" without. Never logged. */
-    char *content_type;  /* value of the header; "" without, as the next two */
+    char *path;         /* without query, as sent (not percent-decoded) */
+    char *query;        /* after '?'; "" without */
+    char *key;          /* see gv_principal_key(); "" without. Never logged. */
+    char *content_type; /* value of the header; "" without, as the next two */
     char *origin;
     char *host;
     char *tenant;         /* by the key or a trusted header; "" without */
     char *request_id;     /* the client's or a new one; the proxy adds it to the response */
     struct gv_slice body; /* owned; empty without */
     struct gv_addr peer;  /* the client */
-    bool has_key;         /* the proxy has verified the key of a client */
-    bool hides_key;       /* engines must not get `authorization` */
+    struct gv_principal principal;
+    bool hides_key; /* engines must not get `key` */
     bool accepts_gzip;
 };
 

@@ -53,6 +53,8 @@ struct gv_proxy_events {
     /** Does the router answer this path itself, with any method? NULL: every path that engines are
      * not known to serve. */
     bool (*has_route)(const char *path);
+    /** Who may call such a path, and what is it charged? NULL: as for inference, and nothing. */
+    struct gv_route_rule (*rule_of)(enum gv_method method, const char *path);
     /** Does the answer to such a request depend on its body? Others are not stored. NULL: always.
      */
     bool (*takes_body)(enum gv_method method, const char *path);

@@ -86,8 +86,7 @@ static struct caller *new_caller(const struct gv_admin_parts *parts,
     caller->list = list;
     caller->list.patterns = gv_slice_of(caller->patterns, len);
     if (!request->hides_key) {
-        (void)gv_slice_copy_text(gv_head_bearer(gv_slice_text(request->authorization)), caller->key,
-                                 sizeof caller->key);
+        (void)gv_slice_copy_text(gv_slice_text(request->key), caller->key, sizeof caller->key);
     }
     return caller;
 }

@@ -128,12 +128,12 @@ struct gv_client {
     enum gv_client_state state;
     enum gv_client_route route;
     enum gv_api api;
-    enum gv_steering steering;      /* which steering fields are removed from the request */
-    enum gv_coding coding;          /* the compression that the router undoes; IDENTITY: none */
-    uint8_t form_matched;           /* see gv_steering_is_in_form() */
-    const struct gv_tenant *tenant; /* points to `key_owner`; NULL: the key is not a tenant's */
-    struct gv_tenant key_owner;     /* a copy, like `key_name`: a reload frees the table of keys */
-    char key_name[GV_API_KEY_NAME_MAX]; /* "": no API key was verified */
+    enum gv_steering steering; /* which steering fields are removed from the request */
+    enum gv_coding coding;     /* the compression that the router undoes; IDENTITY: none */
+    uint8_t form_matched;      /* see gv_steering_is_in_form() */
+    struct gv_principal principal;
+    const struct gv_tenant *tenant; /* points into `principal`; NULL: the key is not a tenant's */
+    enum gv_route_charge charge;
     uint32_t retry_after_s;          /* Retry-After for GV_PROBLEM_TENANT_LIMIT and _WAIT_LIMIT */
     enum gv_problem request_problem; /* why the request that arrives is refused; NONE: it is not */
     const char *problem_detail; /* static: explains request_problem to the client; may be NULL */

@@ -41,7 +41,7 @@ static void free_pending(struct gv_pending_call *pending)
 {
     gv_mem_free(GV_MEM_REQUEST, pending->call.path);
     gv_mem_free(GV_MEM_REQUEST, pending->call.query);
-    gv_mem_free(GV_MEM_REQUEST, pending->call.authorization);
+    gv_mem_free(GV_MEM_REQUEST, pending->call.key);
     gv_mem_free(GV_MEM_REQUEST, pending->call.content_type);
     gv_mem_free(GV_MEM_REQUEST, pending->call.origin);
     gv_mem_free(GV_MEM_REQUEST, pending->call.host);
@@ -70,18 +70,18 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     call->method = head->method;
     call->path = copy(head->path);
     call->query = copy(head->query);
-    call->authorization = copy(gv_head_find(head, "authorization"));
+    call->key = copy(gv_principal_key(head));
     call->content_type = copy(gv_head_find(head, "content-type"));
     call->origin = copy(gv_head_find(head, "origin"));
     call->host = copy(gv_head_find(head, "host"));
     call->tenant = copy(gv_tenant_limits_sender(client));
-    call->has_key = client->key_name[0] != '\0';
+    call->principal = client->principal;
     call->hides_key = gv_request_head_hides_key(client);
     call->request_id = copy(gv_slice_text(client->request_id));
     call->body = gv_slice_of(copy(gv_buf_slice(&client->body)), client->body.len);
     call->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "accept-encoding"));
     call->peer = gv_client_address(client);
-    if (call->path == NULL || call->query == NULL || call->authorization == NULL ||
+    if (call->path == NULL || call->query == NULL || call->key == NULL ||
         call->content_type == NULL || call->origin == NULL || call->host == NULL ||
         call->tenant == NULL || call->request_id == NULL || call->body.data == NULL) {
         free_pending(pending);
@@ -90,15 +90,25 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     return pending;
 }
 
+static void refuse(struct gv_client *client, enum gv_problem problem, const char *detail)
+{
+    gv_client_answer(client, problem, detail);
+    gv_client_done(client, gv_client_must_close(client));
+}
+
 void gv_pending_call_start(struct gv_client *client)
 {
     struct gv_proxy *proxy = client->proxy;
+    char detail[GV_TENANT_LIMITS_DETAIL_BYTES];
+    if (client->charge == GV_CHARGE_REQUEST && !gv_tenant_limits_admit_call(client, detail)) {
+        refuse(client, GV_PROBLEM_TENANT_LIMIT, detail);
+        return;
+    }
     bool has_room =
         proxy->call_count < GV_LOCAL_CALLS_MAX && gv_charset_to_utf8(&client->body) == GV_OK;
     struct gv_pending_call *pending = has_room ? new_pending(client) : NULL;
     if (pending == NULL) {
-        gv_client_answer(client, GV_PROBLEM_OVERLOADED, NULL);
-        gv_client_done(client, gv_client_must_close(client));
+        refuse(client, GV_PROBLEM_OVERLOADED, NULL);
         return;
     }
     pending->client = client;

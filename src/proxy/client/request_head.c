@@ -5,94 +5,13 @@
 #include "grapevine/api/path.h"
 #include "grapevine/api/quirk.h"
 #include "grapevine/base/assert.h"
-#include "grapevine/config/control.h"
 #include "grapevine/config/tenant_models.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/cors.h"
 #include "grapevine/http/writer.h"
-#include "grapevine/proxy/tenants.h"
 #include "proxy/peer/peer.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/read/limits/tenant_limits.h"
-
-static bool is_about_models(struct gv_slice path)
-{
-    return gv_slice_is(path, "/v1/models") || gv_slice_starts_with(path, "/v1/models/");
-}
-
-/* Paths that take any API key or none: probes of load balancers, and what engines say of
- * themselves. */
-static bool is_public(struct gv_slice path)
-{
-    static const char *const paths[] = {"/health",         "/liveness",        "/readiness",
-                                        "/get_model_info", "/get_server_info", "/health_generate"};
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        if (gv_slice_is(path, paths[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Where operators have keys of their own, the admin API checks those itself: a request can carry
- * only one key. /metrics takes a client's key too, so it is checked here. */
-static bool checks_operator_keys(const struct gv_client *client, struct gv_slice path)
-{
-    return client->route == GV_ROUTE_LOCAL && !gv_slice_is(path, "/metrics") &&
-           client->proxy->shared->config->control_keys.count > 0;
-}
-
-/* The client's key. Clients of /v1/messages have a header of their own for it. */
-static struct gv_slice read_bearer(const struct gv_head *head)
-{
-    struct gv_slice key = gv_head_bearer(gv_head_find(head, "authorization"));
-    return key.len > 0 ? key : gv_head_find(head, "x-api-key");
-}
-
-static bool is_operator_key(const struct gv_client *client, struct gv_slice given)
-{
-    struct gv_control_key key;
-    const struct gv_config *config = client->proxy->shared->config;
-    return gv_control_key_find(&config->control_keys, given, &key);
-}
-
-static bool is_authorized(struct gv_client *client, const struct gv_head *head)
-{
-    const struct gv_proxy_shared *shared = client->proxy->shared;
-    const struct gv_config_list *keys = &shared->config->api_keys;
-    bool is_open = keys->count == 0 && shared->tenants == NULL;
-    client->tenant = NULL;
-    client->key_name[0] = '\0';
-    if (is_open || is_public(head->path)) {
-        return true;
-    }
-    struct gv_slice given = read_bearer(head);
-    if (is_about_models(head->path)) {
-        /* No key is needed, but a wrong one is refused: clients test their settings here. */
-        if (given.len == 0 || is_operator_key(client, given)) {
-            return true;
-        }
-    } else if (checks_operator_keys(client, head->path)) {
-        return true;
-    }
-    if (given.len == 0) {
-        return false;
-    }
-    if (gv_slice_is(head->path, "/metrics") && is_operator_key(client, given)) {
-        return true;
-    }
-    const struct gv_api_key *key = gv_tenants_find_key(shared->tenants, given);
-    if (key == NULL) {
-        return false;
-    }
-    memcpy(client->key_name, key->name, sizeof client->key_name);
-    if (key->tenant != NULL) {
-        client->key_owner = *key->tenant;
-        gv_peer_take_tenant(shared->config, head, &client->key_owner);
-        client->tenant = &client->key_owner;
-    }
-    return true;
-}
 
 /* Does the admin API have a handler for this method and path that reads the body? */
 static bool is_taken_locally(const struct gv_client *client, const struct gv_head *head)
@@ -103,17 +22,14 @@ static bool is_taken_locally(const struct gv_client *client, const struct gv_hea
                                           events->takes_body(head->method, path));
 }
 
-/* Will a handler read the body? The admin API refuses a request without an operator's key whatever
- * its body is. */
+/* Will a handler read the body? */
 static bool needs_body(const struct gv_client *client, const struct gv_head *head)
 {
     if (client->route != GV_ROUTE_LOCAL) {
         return client->route == GV_ROUTE_WORKER;
     }
     return head->method != GV_METHOD_GET && head->method != GV_METHOD_HEAD &&
-           is_taken_locally(client, head) &&
-           (!checks_operator_keys(client, head->path) ||
-            is_operator_key(client, read_bearer(head)));
+           is_taken_locally(client, head);
 }
 
 /* Does the router answer this path itself? */
@@ -231,7 +147,7 @@ bool gv_request_head_has_model_list(const struct gv_client *client)
  */
 enum gv_steering gv_request_head_steering(const struct gv_client *client)
 {
-    if (client->tenant != NULL || gv_request_head_has_model_list(client)) {
+    if (gv_tenant_limits_sender(client).len > 0 || gv_request_head_has_model_list(client)) {
         return GV_STEERING_TENANT;
     }
     return gv_proxy_runs_pairs(client->proxy) ? GV_STEERING_PAIRS : GV_STEERING_NONE;
@@ -252,13 +168,52 @@ static bool needs_merged_list(const struct gv_client *client, const struct gv_he
     return is_offered && view->count > 1;
 }
 
+static struct gv_route_rule rule_of(const struct gv_client *client, const struct gv_head *head)
+{
+    const struct gv_proxy_events *events = client->proxy->shared->events;
+    char path[GV_LOCAL_ROUTE_BYTES];
+    switch (client->route) {
+    case GV_ROUTE_WORKER: {
+        bool is_closed = client->tenant != NULL && !gv_api_is_open_to_tenants(head) &&
+                         !is_opened_to_tenants(client, head);
+        return (struct gv_route_rule){is_closed ? GV_AUTH_CLIENT : GV_AUTH_INFERENCE,
+                                      GV_CHARGE_USAGE};
+    }
+    case GV_ROUTE_LOCAL:
+        (void)gv_slice_copy_text(head->path, path, sizeof path);
+        return events->rule_of != NULL ? events->rule_of(head->method, path)
+                                       : (struct gv_route_rule){GV_AUTH_INFERENCE, GV_CHARGE_FREE};
+    case GV_ROUTE_PROBE:
+    case GV_ROUTE_OPTIONS: /* browsers send a preflight without the key */
+        break;
+    }
+    return (struct gv_route_rule){GV_AUTH_NOTHING, GV_CHARGE_FREE};
+}
+
+/* Check the principal against the rule of the route, and note what the request is charged. */
+static enum gv_clearance guard(struct gv_client *client, const struct gv_head *head)
+{
+    const struct gv_proxy_shared *shared = client->proxy->shared;
+    struct gv_route_rule rule = rule_of(client, head);
+    enum gv_clearance clearance =
+        gv_principal_check(shared->config, &client->principal, rule.need, true);
+    /* A stranger must not use up a tenant's limits with a header that names it. */
+    client->charge = gv_principal_is_trusted(&client->principal) ? rule.charge : GV_CHARGE_FREE;
+    client->keeps_body = clearance == GV_CLEARANCE_GRANTED && needs_body(client, head);
+    return clearance;
+}
+
 enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_head *head)
 {
     client->problem_detail = NULL;
+    const struct gv_proxy_shared *shared = client->proxy->shared;
+    gv_principal_find(shared->config, shared->tenants, head, &client->principal);
+    client->tenant = client->principal.role == GV_ROLE_TENANT ? &client->principal.tenant : NULL;
     enum gv_problem problem = find_route(client, head);
-    client->keeps_body = needs_body(client, head);
-    bool is_preflight = client->route == GV_ROUTE_OPTIONS; /* browsers send it without the key */
-    if (!is_preflight && !is_authorized(client, head)) {
+    enum gv_clearance clearance = guard(client, head);
+    /* The admin API makes its other refusals itself, since it words and audits them. */
+    if (clearance == GV_CLEARANCE_LACKS_KEY &&
+        (client->route != GV_ROUTE_LOCAL || gv_principal_is_stranger(&client->principal))) {
         return GV_PROBLEM_UNAUTHORIZED;
     }
     client->steering = gv_request_head_steering(client);
@@ -283,8 +238,7 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     if (head->method == GV_METHOD_OTHER) {
         return GV_PROBLEM_BAD_METHOD;
     }
-    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL &&
-        !gv_api_is_open_to_tenants(head) && !is_opened_to_tenants(client, head)) {
+    if (client->route == GV_ROUTE_WORKER && clearance != GV_CLEARANCE_GRANTED) {
         client->problem_detail = "a tenant reaches only the paths that are known to be harmless, "
                                  "and those that the router's --open-tenant-paths lists";
         return GV_PROBLEM_FORBIDDEN;
@@ -292,7 +246,7 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     /* This comes after the checks of the key, which are those of an engine's path. */
     if (client->route == GV_ROUTE_WORKER && needs_merged_list(client, head)) {
         client->route = GV_ROUTE_LOCAL;
-        client->keeps_body = false;
+        (void)guard(client, head); /* the admin API checks the clearance again */
     }
     if (client->route != GV_ROUTE_WORKER && head->has_content_length &&
         head->content_length > GV_LOCAL_BODY_MAX) {
@@ -313,12 +267,14 @@ bool gv_request_head_is_key_header(struct gv_slice name)
 bool gv_request_head_hides_key(const struct gv_client *client)
 {
     const struct gv_head *head = &client->head;
-    bool has_operators = client->proxy->shared->config->control_keys.count > 0;
+    const struct gv_proxy_shared *shared = client->proxy->shared;
+    bool has_operators = shared->config->control_keys.count > 0;
     bool hides = client->tenant != NULL;
     for (size_t i = 0; has_operators && !hides && i < head->header_count; i++) {
         struct gv_slice value = head->headers[i].value;
         hides = gv_request_head_is_key_header(head->headers[i].name) &&
-                (is_operator_key(client, value) || is_operator_key(client, gv_head_bearer(value)));
+                (gv_principal_is_operator_key(shared->config, value) ||
+                 gv_principal_is_operator_key(shared->config, gv_head_bearer(value)));
     }
     return hides;
 }
@@ -330,7 +286,7 @@ const char *gv_request_head_tenant(const struct gv_client *client)
 
 const char *gv_request_head_key_name(const struct gv_client *client)
 {
-    return client->has_head ? client->key_name : "";
+    return client->has_head ? client->principal.key_name : "";
 }
 
 /* ---- the request id ---- */

@@ -107,7 +107,7 @@ enum gv_err gv_peer_append_lines(const struct gv_client *client, struct gv_buf *
         return gv_buf_append_format(out, GV_PEER_TENANT_HEADER ": %s\r\n", client->tenant->name);
     }
     struct gv_slice model = gv_head_find(head, GV_PEER_MODEL_HEADER);
-    bool has_key = client->proxy->shared->tenants == NULL || client->key_name[0] != '\0';
+    bool has_key = client->proxy->shared->tenants == NULL || client->principal.key_name[0] != '\0';
     if (model.len == 0 || !has_key) {
         return GV_OK;
     }

@@ -17,7 +17,6 @@ static struct gv_proxy_shared shared;
 static const struct gv_admin_parts parts = {.shared = &shared};
 static struct gv_admin_request request;
 static struct gv_response response;
-static struct gv_auth_caller caller;
 
 static void begin(const char *const *flags)
 {
@@ -40,11 +39,18 @@ static void end(void)
     gv_config_deinit(&config);
 }
 
+static void show(const char *authorization)
+{
+    struct gv_header header = {gv_slice_text("Authorization"), gv_slice_text(authorization)};
+    gv_principal_find(&config, shared.tenants,
+                      &(struct gv_head){.headers = &header, .header_count = 1}, &request.principal);
+}
+
 static bool admits(enum gv_auth_need need, const char *authorization)
 {
     response = (struct gv_response){.problem = GV_PROBLEM_NONE};
-    request.authorization = authorization;
-    return gv_auth_admit(&parts, &request, need, &caller, &response);
+    show(authorization);
+    return gv_auth_admit(&parts, &request, need, &response);
 }
 
 /* There is a letter for no key, a wrong one, and those of a client, a tenant, a user and an admin:
@@ -69,17 +75,21 @@ static void each_key_opens_what_its_role_allows_on_each_kind_of_node(void)
 {
     const struct {
         const char *const *flags;
-        const char *models, *metrics_at_data_port, *read, *change;
-    } rows[] = {{FLAGS("--port=1"), "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY"},
-                {FLAGS(CLIENTS), "YUYUUU", "UUYUUU", "UUYUUU", "UUYUUU"},
-                {FLAGS(TENANTS), "YUUYUU", "UUUFUU", "UUUUUU", "UUUUUU"},
-                {FLAGS(CLIENTS, TENANTS), "YUYYUU", "UUYFUU", "UUYUUU", "UUYUUU"},
-                {FLAGS(ADMINS), "YYYYYY", "YYYYYY", "UUUUUY", "UUUUUY"},
-                {FLAGS(CLIENTS, TENANTS, USERS, ADMINS), "YUYYYY", "UUYFYY", "UUUUYY", "UUUUFY"}};
+        const char *models, *inference, *client, *metrics_at_data_port, *read, *change;
+    } rows[] = {
+        {FLAGS("--port=1"), "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY"},
+        {FLAGS(CLIENTS), "YUYUUU", "UUYUUU", "UUYUUU", "UUYUUU", "UUYUUU", "UUYUUU"},
+        {FLAGS(TENANTS), "YUUYUU", "UUUYUU", "UUUFUU", "UUUFUU", "UUUUUU", "UUUUUU"},
+        {FLAGS(CLIENTS, TENANTS), "YUYYUU", "UUYYUU", "UUYFUU", "UUYFUU", "UUYUUU", "UUYUUU"},
+        {FLAGS(ADMINS), "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "UUUUUY", "UUUUUY"},
+        {FLAGS(CLIENTS, TENANTS, USERS, ADMINS), "YUYYYY", "UUYYUU", "UUYFUU", "UUYFYY", "UUUUYY",
+         "UUUUFY"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin(rows[i].flags);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_NOTHING), "YYYYYY");
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_NO_WRONG), rows[i].models);
+        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_INFERENCE), rows[i].inference);
+        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_CLIENT), rows[i].client);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_READ), rows[i].read);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_CHANGE), rows[i].change);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_METRICS), "YYYYYY");
@@ -109,11 +119,11 @@ static void an_operator_is_named_even_if_refused_and_a_refusal_says_what_is_need
 {
     begin(FLAGS(CLIENTS, TENANTS, USERS));
     CU_ASSERT_FALSE(admits(GV_AUTH_CHANGE, "Bearer user"));
-    CU_ASSERT(gv_slice_is(caller.id, "u1"));
-    CU_ASSERT(gv_slice_is(caller.name, "Una"));
+    CU_ASSERT(gv_slice_is(request.principal.operator_id, "u1"));
+    CU_ASSERT(gv_slice_is(request.principal.operator_name, "Una"));
     GV_ASSERT_CONTAINS(response.detail, "the role user may only read");
     CU_ASSERT_FALSE(admits(GV_AUTH_READ, ""));
-    CU_ASSERT_EQUAL(caller.id.len + caller.name.len, 0);
+    CU_ASSERT_EQUAL(request.principal.operator_id.len + request.principal.operator_name.len, 0);
     CU_ASSERT_STRING_EQUAL(response.authenticate, "Bearer realm=\"control-plane\"");
     GV_ASSERT_CONTAINS(response.detail, "a control-plane key is needed");
     CU_ASSERT_FALSE(admits(GV_AUTH_READ, "Bearer wrong"));
@@ -129,12 +139,11 @@ static void an_operator_is_named_even_if_refused_and_a_refusal_says_what_is_need
 }
 
 /* The text is valid until the next call. */
-static const char *shown_to(const char *authorization, const char *named_tenant, bool has_key)
+static const char *shown_to(const char *authorization, const char *named_tenant)
 {
     static char patterns[32];
-    request.authorization = authorization;
+    show(authorization);
     request.tenant = gv_slice_text(named_tenant);
-    request.has_key = has_key;
     struct gv_allowlist list = gv_auth_allowlist(&parts, &request);
     (void)gv_slice_copy_text(list.restricts_engines ? list.patterns : gv_slice_text("all"),
                              patterns, sizeof patterns);
@@ -145,15 +154,14 @@ static void a_caller_is_shown_the_models_of_its_tenant_and_a_stranger_the_defaul
 {
     begin(FLAGS(CLIENTS, TENANTS, "--trust-tenant-header", "--tenant-models", "acme=a", "lab=l",
                 "*=d"));
-    CU_ASSERT_STRING_EQUAL(shown_to("Bearer tenant", "lab", false), "a,");
-    CU_ASSERT_STRING_EQUAL(shown_to("Bearer client", "", false), "all");
-    CU_ASSERT_STRING_EQUAL(shown_to("Bearer client", "lab", false), "l,");
-    CU_ASSERT_STRING_EQUAL(shown_to("", "lab", false), "d,");
-    CU_ASSERT_STRING_EQUAL(shown_to("", "lab", true), "l,");
+    CU_ASSERT_STRING_EQUAL(shown_to("Bearer tenant", "lab"), "a,");
+    CU_ASSERT_STRING_EQUAL(shown_to("Bearer client", ""), "all");
+    CU_ASSERT_STRING_EQUAL(shown_to("Bearer client", "lab"), "l,");
+    CU_ASSERT_STRING_EQUAL(shown_to("", "lab"), "d,");
     end();
     begin(FLAGS("--trust-tenant-header", "--tenant-models", "lab=l", "*=d"));
-    CU_ASSERT_STRING_EQUAL(shown_to("", "lab", false), "l,");
-    CU_ASSERT_STRING_EQUAL(shown_to("", "", false), "all");
+    CU_ASSERT_STRING_EQUAL(shown_to("", "lab"), "l,");
+    CU_ASSERT_STRING_EQUAL(shown_to("", ""), "all");
     end();
 }
 

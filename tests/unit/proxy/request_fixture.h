@@ -127,16 +127,16 @@ static inline void make_call(struct call *made, const char *tenant, const char *
                                   .plan = {.model = gv_slice_text(model)}},
                       .client = {.proxy = &proxy,
                                  .head = {.path = gv_slice_text(path)},
-                                 .key_owner = {.limit_index = GV_RATE_LIMITER_NONE},
+                                 .principal.tenant = {.limit_index = GV_RATE_LIMITER_NONE},
                                  .state = GV_CLIENT_BUSY,
                                  .since_ms = gv_loop_now_ms(proxy.loop),
                                  .started_us = 1}};
     (void)gv_api_find(made->client.head.path, &made->client.api);
     made->request.plan.provider = gv_providers_find_model(config.providers, gv_slice_text(model));
     if (tenant != NULL) {
-        (void)snprintf(made->client.key_owner.name, sizeof made->client.key_owner.name, "%s",
-                       tenant);
-        made->client.tenant = &made->client.key_owner;
+        (void)snprintf(made->client.principal.tenant.name,
+                       sizeof made->client.principal.tenant.name, "%s", tenant);
+        made->client.tenant = &made->client.principal.tenant;
     }
 }
 

@@ -145,8 +145,8 @@ static void a_tenant_above_its_rate_is_refused_before_it_takes_a_permit(void)
     CU_ASSERT_EQUAL_FATAL(gv_rate_limiter_new(&limit, 1, gv_clock_us(), &limiter), GV_OK);
     for (int i = 0; i < 3; i++) {
         make_call(&call, "acme", CHAT, "m");
-        call.client.key_owner.rate_limiter = limiter;
-        call.client.key_owner.limit_index = i < 2 ? 0 : GV_RATE_LIMITER_NONE;
+        call.client.principal.tenant.rate_limiter = limiter;
+        call.client.principal.tenant.limit_index = i < 2 ? 0 : GV_RATE_LIMITER_NONE;
         CU_ASSERT_EQUAL(gv_gate_ask(request), i == 1 ? GV_PROBLEM_TENANT_LIMIT : GV_PROBLEM_NONE);
         CU_ASSERT_EQUAL(stats().running, i == 1 ? 0 : 1);
         if (i == 1) {

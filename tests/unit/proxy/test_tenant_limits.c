@@ -237,7 +237,7 @@ static void the_default_rate_counts_requests_of_tenants_without_a_rate_of_their_
         request->detail,
         "the limit is 1 requests in 1000 s, 0 are left, and this request needs about 1");
     GV_ASSERT_LACKS(header_lines(), "tokens");
-    call.client.key_owner.limit_index = 0;
+    call.client.principal.tenant.limit_index = 0;
     CU_ASSERT_EQUAL(gv_tenant_limits_reserve(request), GV_PROBLEM_NONE);
     CU_ASSERT_PTR_NULL(request->charge);
     end();

@@ -12,9 +12,8 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/concurrency_limit.h"
 #include "grapevine/proxy/readiness.h"
-#include "grapevine/proxy/tenants.h"
-#include "grapevine/routing/tenants/rate_limit.h"
 #include "proxy/place/waiting.h"
+#include "proxy/read/limits/tenant_limits.h"
 #include "proxy/telemetry/trace.h"
 
 struct gv_ticket {
@@ -53,19 +52,10 @@ static bool awaits_start(struct gv_request *request)
 
 static enum gv_problem check_rate_limit(struct gv_request *request)
 {
-    struct gv_client *client = request->client;
-    const struct gv_tenant *tenant = client->tenant;
-    if (tenant == NULL || tenant->rate_limiter == NULL ||
-        tenant->limit_index == GV_RATE_LIMITER_NONE) {
+    if (gv_tenant_limits_admit_rate(request->client)) {
         return GV_PROBLEM_NONE;
     }
-    bool is_admitted = gv_rate_limiter_ask(tenant->rate_limiter, tenant->limit_index, gv_clock_us(),
-                                           &client->retry_after_s);
-    gv_access_tenant(tenant->name, is_admitted);
-    if (is_admitted) {
-        return GV_PROBLEM_NONE;
-    }
-    gv_request_set_detail(request, "tenant %s", tenant->name);
+    gv_request_set_detail(request, "tenant %s", request->client->tenant->name);
     return GV_PROBLEM_TENANT_LIMIT;
 }
 

@@ -7,6 +7,7 @@
 #include "grapevine/proxy/tenants.h"
 #include "proxy/read/limits/prompt_estimate.h"
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 struct gv_slice gv_tenant_limits_tenant(const struct gv_request *request)
@@ -40,23 +41,63 @@ static bool has_same_accounts(const struct gv_charge *a, const struct gv_charge 
     return i == a->count && i == b->count;
 }
 
-static void explain_refusal(struct gv_request *request)
+static void explain_refusal(struct gv_client *client, const struct gv_charge *charge,
+                            char detail[GV_TENANT_LIMITS_DETAIL_BYTES])
 {
-    const struct gv_charge *charge = request->charge;
     const struct gv_token_limiter_part *part = &charge->parts[charge->refused_by];
     bool is_tokens = part->limit.counts_tokens;
-    request->client->retry_after_s = (uint32_t)((charge->wait_ms + 999) / 1000);
+    client->retry_after_s = (uint32_t)((charge->wait_ms + 999) / 1000);
     double needed = is_tokens ? (double)charge->prompt_tokens + part->held : 1;
     /* A request can be refused although enough seems to be left; token_limit.h says when. */
     const char *kept = needed <= part->left
                            ? "; what is left is kept for a larger request that was refused, for "
                              "other nodes, or for responses in flight that may still grow"
                            : "";
-    gv_request_set_detail(
-        request,
+    (void)snprintf(
+        detail, GV_TENANT_LIMITS_DETAIL_BYTES,
         "the limit is %.13g %s in %u s, %.0f are left, and this request needs about %.0f%s",
         part->limit.most, is_tokens ? "tokens" : "requests", part->limit.window_ms / 1000,
         part->left, needed, kept);
+}
+
+static bool has_own_rate(const struct gv_client *client)
+{
+    return client->tenant != NULL && client->tenant->limit_index != GV_RATE_LIMITER_NONE;
+}
+
+bool gv_tenant_limits_admit_rate(struct gv_client *client)
+{
+    const struct gv_tenant *tenant = client->tenant;
+    if (!has_own_rate(client) || tenant->rate_limiter == NULL) {
+        return true;
+    }
+    bool is_admitted = gv_rate_limiter_ask(tenant->rate_limiter, tenant->limit_index, gv_clock_us(),
+                                           &client->retry_after_s);
+    gv_access_tenant(tenant->name, is_admitted);
+    return is_admitted;
+}
+
+bool gv_tenant_limits_admit_call(struct gv_client *client,
+                                 char detail[GV_TENANT_LIMITS_DETAIL_BYTES])
+{
+    const struct gv_proxy_shared *shared = client->proxy->shared;
+    if (!gv_tenant_limits_admit_rate(client)) {
+        (void)snprintf(detail, GV_TENANT_LIMITS_DETAIL_BYTES, "tenant %s", client->tenant->name);
+        return false;
+    }
+    struct gv_charge charge = {.count = 0};
+    gv_limit_rules_find(shared->config, gv_tenant_limits_sender(client), gv_slice_text(""),
+                        has_own_rate(client), &charge);
+    if (charge.count == 0) {
+        return true;
+    }
+    uint64_t now_ms = gv_clock_us() / 1000;
+    if (!gv_token_limiter_ask(shared->token_limiter, &charge, now_ms)) {
+        explain_refusal(client, &charge, detail);
+        return false;
+    }
+    gv_token_limiter_settle(shared->token_limiter, &charge, 0, 0, now_ms);
+    return true;
 }
 
 static enum gv_problem reserve(struct gv_request *request, bool was_admitted)
@@ -65,8 +106,6 @@ static enum gv_problem reserve(struct gv_request *request, bool was_admitted)
     if (shared->config->limit_rule_count == 0 && request->charge == NULL) {
         return GV_PROBLEM_NONE;
     }
-    const struct gv_tenant *tenant = request->client->tenant;
-    bool has_rate_limit = tenant != NULL && tenant->limit_index != GV_RATE_LIMITER_NONE;
     struct gv_slice name = gv_tenant_limits_tenant(request);
     const struct gv_request_size *size = &request->prompt.size;
     struct gv_charge charge = {
@@ -74,8 +113,8 @@ static enum gv_problem reserve(struct gv_request *request, bool was_admitted)
         .max_tokens = size->max_tokens,
         .answer_count = gv_route_generates(request->route) ? size->answer_count : 0,
         .has_history = request->prompt.previous.len > 0 && gv_route_needs_slot(request->route)};
-    gv_limit_rules_find(shared->config, name, gv_tenant_limits_model(request), has_rate_limit,
-                        &charge);
+    gv_limit_rules_find(shared->config, name, gv_tenant_limits_model(request),
+                        has_own_rate(request->client), &charge);
     if (request->charge != NULL && request->charge->wait_ms == 0 &&
         has_same_accounts(request->charge, &charge)) {
         return GV_PROBLEM_NONE;
@@ -97,7 +136,9 @@ static enum gv_problem reserve(struct gv_request *request, bool was_admitted)
     if (gv_token_limiter_ask(shared->token_limiter, request->charge, gv_clock_us() / 1000)) {
         return GV_PROBLEM_NONE;
     }
-    explain_refusal(request);
+    char detail[GV_TENANT_LIMITS_DETAIL_BYTES];
+    explain_refusal(request->client, request->charge, detail);
+    gv_request_set_detail(request, "%s", detail);
     return GV_PROBLEM_TENANT_LIMIT;
 }
 

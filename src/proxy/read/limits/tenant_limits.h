@@ -1,12 +1,23 @@
 /*
- * tenant_limits.h - enforces those limits of a tenant that depend on the body of a request: limits
- * on tokens, and limits for single models (routing/tenants/token_limit.h). An estimate is reserved
- * in request->charge first, and corrected when the request finishes. One thread.
+ * tenant_limits.h - enforces the limits of a tenant. Those on tokens, and those for single models
+ * (routing/tenants/token_limit.h), depend on the body of a request. For them an estimate is
+ * reserved in request->charge first, and corrected when the request finishes. One thread.
  */
 #ifndef GV_PROXY_TENANT_LIMITS_H
 #define GV_PROXY_TENANT_LIMITS_H
 
 #include "proxy/request/request_internal.h"
+
+#define GV_TENANT_LIMITS_DETAIL_BYTES 256
+
+/** Count the request against the rate of its key's tenant (routing/tenants/rate_limit.h). false: it
+ * is refused, and client->retry_after_s is set. */
+bool gv_tenant_limits_admit_rate(struct gv_client *client);
+
+/** The same for all limits on the requests of a tenant, for a call that the admin API passes on to
+ * engines. `detail` explains a refusal. */
+bool gv_tenant_limits_admit_call(struct gv_client *client,
+                                 char detail[GV_TENANT_LIMITS_DETAIL_BYTES]);
 
 /** Reserve the tokens that the request is expected to use; it must have its plan. Call this again
  * whenever the model may have changed, since other limits may then apply. Returns GV_PROBLEM_NONE,

@@ -1,0 +1,176 @@
+// Every route of a node and of its engines, for every kind of caller, at both ports: who is refused, what is charged, and
+// that a refused request reaches no engine and changes nothing. The routes come from the pages that the tables generate.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { startNodeFor } from './cluster.js';
+import { answerProbe, listen, sendJson } from './servers.js';
+import { model } from './tenancy.js';
+import { until } from './until.js';
+import { OPERATOR_KEY, bearer, read, sumOf } from './views.js';
+
+const reference = (name) => readFileSync(new URL(`../../docs/reference/${name}`, import.meta.url), 'utf8');
+const filled = (path) => path.replaceAll(/\{\w+\}/g, 'x_1').replace('*', 'other');
+
+const OWN_ROUTES = Object.entries(JSON.parse(reference('openapi.json')).paths).flatMap(([path, methods]) =>
+  Object.entries(methods).map(([method, { 'x-access': access, 'x-charge': charge }]) =>
+    ({ method: method.toUpperCase(), path: filled(path), access, charge, isOwn: true })));
+
+// A path that is closed to tenants is tried with GET.
+const ENGINE_ROUTES = [
+  ...[...reference('paths.md').matchAll(/^\| `(\/[^`]*)` \| \w+ \| ([^|]*) \| \w+ \|/gm)].flatMap(([, path, methods]) =>
+    (methods.match(/GET|POST|PUT|DELETE/g) ?? [undefined]).map((method) =>
+      ({ method: method ?? 'GET', path: filled(path), access: method ? 'inference' : 'client', charge: 'request' }))),
+  { method: 'POST', path: '/not/known', access: 'client' },
+  { method: 'POST', path: '/v1/load_lora_adapter', access: 'change' },
+  { method: 'POST', path: '/sleep', access: 'change' },
+].filter(({ method, path }) => !OWN_ROUTES.some((own) => own.method === method && own.path === path));
+
+const KEYS = { nobody: undefined, stranger: 'wrong', tenant: 'key-a', client: 'key-all', user: 'key-user', admin: OPERATOR_KEY };
+const OPERATORS = ['--control-plane-api-keys', 'u:Reader:user:key-user', `o:Owner:admin:${OPERATOR_KEY}`];
+
+// Who may call a route at a node that has operators.
+const ADMITTED = {
+  none: Object.keys(KEYS),
+  optional: ['nobody', 'tenant', 'client', 'user', 'admin'],
+  inference: ['tenant', 'client'],
+  client: ['client'],
+  metrics: ['client', 'user', 'admin'],
+  read: ['user', 'admin'],
+  change: ['admin'],
+};
+
+// What a node asks of Ollama by itself.
+const PROBES = ['/health', '/v1/models', '/api/ps', '/api/version', '/metrics'];
+
+// `calls` are the other requests that the engines have had. They respond when `held`, a promise, is resolved.
+const startEngines = async (t, count) => {
+  const engines = { calls: [] };
+  engines.urls = await Promise.all(Array.from({ length: count }, () => listen(t, async (request, response) => {
+    await request.toArray();
+    if (request.method === 'GET' && PROBES.includes(request.url)) {
+      answerProbe(request, response, { id: model, owned_by: 'library' });
+      return;
+    }
+    engines.calls.push(`${request.method} ${request.url}`);
+    await engines.held;
+    sendJson(response, 200, { models: [] });
+  })));
+  return engines;
+};
+
+const start = async (t, count, ...flags) => {
+  const engines = await startEngines(t, count);
+  const node = await startNodeFor(t, [engines], '--api-key', KEYS.client, '--tenant-api-keys', `a:${KEYS.tenant}`, ...OPERATORS,
+    '--enable-rl', '--trust-tenant-header', '--tenant-header-name', 'x-tenant', ...flags);
+  assert.deepEqual(engines.calls, []);
+  return { engines, node };
+};
+
+const call = async (base, { method, path }, headers) => {
+  const body = method === 'GET' ? undefined
+    : JSON.stringify({ model, prompt: 'vine '.repeat(200), url: 'http://127.0.0.1:9', messages: [{ role: 'user', content: 'a' }] });
+  const response = await fetch(base + path, { method, headers, body, redirect: 'manual' });
+  await response.arrayBuffer();
+  return response;
+};
+
+const stateOf = async (node) => {
+  const [{ trees }, { workers }, { models, ...rules }, settings] =
+    await Promise.all(['trees', 'workers', 'models', 'settings'].map((path) => read(node, path, OPERATOR_KEY)));
+  return { trees, workers: workers.map(({ url, status }) => `${url} ${status}`), models: Object.keys(models), rules, settings };
+};
+
+const HEADERS = { Authorization: bearer, 'x-api-key': (key) => (key ? { 'x-api-key': key } : {}) };
+
+for (const [name, headersOf] of Object.entries(HEADERS)) {
+  test(`each route refuses all whom its row does not name, before any work, with the key in ${name}`, async (t) => {
+    const { engines, node } = await start(t, 2, '--prometheus-require-key');
+    const doors = [...OWN_ROUTES.map((route) => [node.metrics, route]), ...[...OWN_ROUTES, ...ENGINE_ROUTES].map((route) => [node.url, route])];
+    assert.ok(OWN_ROUTES.length > 50 && ENGINE_ROUTES.length > 70);
+    const callAll = async (isAdmitted) => {
+      for (const [base, route] of doors) {
+        for (const [who, key] of Object.entries(KEYS)) {
+          // An admin's changes would take the workers away, and the other tests of each route make them.
+          if (ADMITTED[route.access].includes(who) !== isAdmitted || (isAdmitted && route.access === 'change')) continue;
+          const { status } = await call(base, route, headersOf(key));
+          assert.equal([401, 403].includes(status), !isAdmitted, `${who}: ${route.method} ${base}${route.path} gets ${status}`);
+        }
+      }
+    };
+    const before = await stateOf(node);
+    await callAll(false);
+    assert.deepEqual(engines.calls, []);
+    assert.deepEqual(await stateOf(node), before);
+    await callAll(true);
+  });
+}
+
+const LIMITS = {
+  'the rate of a key': [bearer(KEYS.tenant), 'a=0.001'],
+  'the default rate': [bearer(KEYS.tenant), '*=0.01'],
+  'the rate of a tenant that a header names': [{ ...bearer(KEYS.client), 'x-tenant': 'b' }, 'b=0.01'],
+};
+
+for (const [name, [headers, limit]] of Object.entries(LIMITS)) {
+  test(`beyond ${name}, a tenant reaches no engine on any route, and keeps the free ones`, async (t) => {
+    const { engines, node } = await start(t, 20, '--tenant-rate-limit', limit);
+    const tags = { method: 'GET', path: '/api/tags' };
+    assert.equal((await call(node.url, tags, headers)).status, 200);
+    assert.equal(engines.calls.splice(0).length, 20);
+    for (let i = 1; i < 100; i++) assert.equal((await call(node.url, tags, headers)).status, 429);
+    for (const route of [...OWN_ROUTES, ...ENGINE_ROUTES].filter(({ access }) => ADMITTED[access].includes('tenant'))) {
+      const response = await call(node.url, route, headers);
+      const what = `${route.method} ${route.path} gets ${response.status}`;
+      assert.deepEqual(engines.calls, [], what);
+      // A request that lacks what its route needs is refused before it is charged.
+      if (route.charge === 'request') assert.ok([429, 400, 404].includes(response.status), what);
+      else assert.notEqual(response.status, 429, what);
+      if (response.status === 429) assert.ok(Number(response.headers.get('retry-after')) > 0, what);
+    }
+  });
+}
+
+test('a caller without a key cannot use up the limit of a tenant that it names', async (t) => {
+  const { node } = await start(t, 1, '--tenant-rate-limit', 'b=0.01');
+  const route = { method: 'GET', path: '/get_model_info' };
+  for (const key of [undefined, undefined, KEYS.client]) {
+    assert.equal((await call(node.url, route, { ...bearer(key), 'x-tenant': 'b' })).status, 200);
+  }
+});
+
+test('callers without a key keep an engine busy with one request for each route at most', async (t) => {
+  const { engines, node } = await start(t, 1);
+  const routes = OWN_ROUTES.filter(({ access, charge }) => ADMITTED[access].includes('nobody') && charge === 'request');
+  assert.ok(routes.length >= 3);
+  let release;
+  engines.held = new Promise((resolve) => { release = resolve; });
+  const responses = routes.flatMap((route) => Array.from({ length: 20 }, () => call(node.url, route)));
+  await until('all requests wait', async () => await sumOf(node, 'gv_exchanges{') === responses.length);
+  release();
+  assert.deepEqual(new Set((await Promise.all(responses)).map(({ status }) => status)), new Set([200]));
+  assert.equal(engines.calls.length, routes.length);
+  await call(node.url, routes[0]);
+  assert.equal(engines.calls.length, routes.length + 1);
+});
+
+test('a tenant that a header names cannot steer an engine on any route', async (t) => {
+  const bodies = [];
+  const url = await listen(t, async (request, response) => {
+    const body = Buffer.concat(await request.toArray()).toString();
+    if (request.method !== 'POST') return answerProbe(request, response, { id: model });
+    bodies.push(body);
+    return sendJson(response, 200, {});
+  });
+  const node = await startNodeFor(t, [{ url }], '--trust-tenant-header', '--tenant-header-name', 'x-tenant', '--disable-retries');
+  const send = async (path, headers) => {
+    const body = JSON.stringify({ model, prompt: 'a', text: 'a', input: 'a', messages: [], kv_transfer_params: { remote_kv_source: 'peer:1' } });
+    await (await fetch(node.url + path, { method: 'POST', headers, body })).arrayBuffer();
+  };
+  const paths = ENGINE_ROUTES.filter(({ method, access }) => method === 'POST' && access !== 'change').map(({ path }) => path);
+  for (const path of paths) await send(path, { 'x-tenant': 'b' });
+  assert.ok(bodies.length > paths.length / 2);
+  assert.deepEqual(bodies.splice(0).filter((body) => body.includes('remote_kv_source')), []);
+  await send('/v1/completions', {});
+  assert.match(bodies[0], /remote_kv_source/);
+});
