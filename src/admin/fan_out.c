@@ -206,7 +206,8 @@ static struct gv_fan_out *make(const struct gv_admin_parts *parts,
 static struct gv_fan_out *find_same(struct gv_fan_outs *all, const struct gv_fan_out_plan *plan,
                                     const struct gv_worker *const *workers, uint32_t count)
 {
-    for (struct gv_list *at = all->list.next; at != &all->list; at = at->next) {
+    GV_LIST_EACH(&all->list, at, following)
+    {
         struct gv_fan_out *other = GV_CONTAINER(at, struct gv_fan_out, link);
         bool is_same = other->plan.finish == plan->finish && other->reply_count == count &&
                        other->pending_count > 0;

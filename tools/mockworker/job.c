@@ -182,9 +182,6 @@ static uint64_t store_key_of(const struct job *job)
     return gv_siphash(key, gv_slice_text(adapter != NULL ? adapter : ""));
 }
 
-/* Parse the request. Errors: GV_EINVAL if the body is not valid for the endpoint; job->error says
- * why.
- */
 /* Engines ignore the members that they do not know. */
 static unsigned samples_honored_by(const struct mock_worker *worker)
 {
@@ -196,6 +193,9 @@ static unsigned samples_honored_by(const struct mock_worker *worker)
            (worker_is(worker, MOCK_LLAMACPP) ? GV_SAMPLES(N_CMPL) : 0);
 }
 
+/* Parse the request. Errors: GV_EINVAL if the body is not valid for the endpoint; job->error says
+ * why.
+ */
 static enum gv_err read_request(struct job *job)
 {
     struct mock *mock = job->worker->mock;

@@ -43,8 +43,7 @@ struct gv_request_size {
     struct gv_input_size input; /* the sum over all prompts */
     uint32_t answer_count; /* prompts times samples per prompt ("n"); 0: the body is not JSON */
     uint32_t max_tokens;   /* the largest limit on output tokens in the request; 0: none */
-    uint32_t
-        prompt_count; /* of a batch, or the documents that are paired with a query; 1 for a chat */
+    uint32_t prompt_count; /* of a batch, or the documents paired with a query; 1 for a chat */
     uint32_t samples[GV_SAMPLES_FIELD_COUNT]; /* the largest value of each; 0: it is absent */
 };
 

@@ -51,7 +51,4 @@ void gv_tenants_free(struct gv_tenants *tenants); /* NULL is fine */
  * which may be NULL. NULL: the key is unknown. */
 const struct gv_api_key *gv_tenants_find_key(const struct gv_tenants *tenants, struct gv_slice key);
 
-/** The owner of `key`; NULL: not a tenant. */
-const struct gv_tenant *gv_tenants_find(const struct gv_tenants *tenants, struct gv_slice key);
-
 #endif

@@ -217,6 +217,12 @@ void gv_client_answer(struct gv_client *client, enum gv_problem problem, const c
     gv_buf_deinit(&body);
 }
 
+void gv_client_end_with(struct gv_client *client, enum gv_problem problem, const char *detail)
+{
+    gv_client_answer(client, problem, detail);
+    gv_client_done(client, gv_client_must_close(client));
+}
+
 void gv_client_reply(struct gv_client *client, uint16_t status, const char *content_type,
                      struct gv_slice headers, struct gv_slice body)
 {

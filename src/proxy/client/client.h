@@ -222,6 +222,9 @@ bool gv_client_gets_header(const struct gv_client *client, const struct gv_head 
 /** Send `problem` as the response to the current request. gv_client_done() must follow. */
 void gv_client_answer(struct gv_client *client, enum gv_problem problem, const char *detail);
 
+/** gv_client_answer() and gv_client_done(), for a request that has caused no work. */
+void gv_client_end_with(struct gv_client *client, enum gv_problem problem, const char *detail);
+
 /** Send a whole response; `headers` are lines with CRLF, may be empty. */
 void gv_client_reply(struct gv_client *client, uint16_t status, const char *content_type,
                      struct gv_slice headers, struct gv_slice body);

@@ -90,25 +90,19 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     return pending;
 }
 
-static void refuse(struct gv_client *client, enum gv_problem problem, const char *detail)
-{
-    gv_client_answer(client, problem, detail);
-    gv_client_done(client, gv_client_must_close(client));
-}
-
 void gv_pending_call_start(struct gv_client *client)
 {
     struct gv_proxy *proxy = client->proxy;
     char detail[GV_TENANT_LIMITS_DETAIL_BYTES];
     if (client->charge == GV_CHARGE_REQUEST && !gv_tenant_limits_admit_call(client, detail)) {
-        refuse(client, GV_PROBLEM_TENANT_LIMIT, detail);
+        gv_client_end_with(client, GV_PROBLEM_TENANT_LIMIT, detail);
         return;
     }
     bool has_room =
         proxy->call_count < GV_LOCAL_CALLS_MAX && gv_charset_to_utf8(&client->body) == GV_OK;
     struct gv_pending_call *pending = has_room ? new_pending(client) : NULL;
     if (pending == NULL) {
-        refuse(client, GV_PROBLEM_OVERLOADED, NULL);
+        gv_client_end_with(client, GV_PROBLEM_OVERLOADED, NULL);
         return;
     }
     pending->client = client;

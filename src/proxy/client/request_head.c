@@ -177,7 +177,7 @@ static struct gv_route_rule rule_of(const struct gv_client *client, const struct
         bool is_closed = client->tenant != NULL && !gv_api_is_open_to_tenants(head) &&
                          !is_opened_to_tenants(client, head);
         return (struct gv_route_rule){is_closed ? GV_AUTH_CLIENT : GV_AUTH_INFERENCE,
-                                      GV_CHARGE_USAGE};
+                                      GV_CHARGE_REQUEST};
     }
     case GV_ROUTE_LOCAL:
         (void)gv_slice_copy_text(head->path, path, sizeof path);

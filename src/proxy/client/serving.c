@@ -80,8 +80,7 @@ static void refuse_complete(struct gv_client *client)
     enum gv_problem problem = client->request_problem;
     const char *detail = detail_of(client, coding);
     client->request_problem = GV_PROBLEM_NONE;
-    gv_client_answer(client, problem, detail);
-    gv_client_done(client, gv_client_must_close(client));
+    gv_client_end_with(client, problem, detail);
 }
 
 void gv_client_serve(struct gv_client *client)

@@ -143,9 +143,3 @@ const struct gv_api_key *gv_tenants_find_key(const struct gv_tenants *tenants, s
     uint32_t found = *slot_of(tenants, &given);
     return found == 0 ? NULL : &tenants->entries[found - 1].key;
 }
-
-const struct gv_tenant *gv_tenants_find(const struct gv_tenants *tenants, struct gv_slice key)
-{
-    const struct gv_api_key *found = gv_tenants_find_key(tenants, key);
-    return found == NULL ? NULL : found->tenant;
-}

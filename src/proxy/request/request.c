@@ -68,8 +68,7 @@ void gv_request_start(struct gv_client *client)
     struct gv_retry_event failure;
     struct gv_request *request = gv_request_new(client, &events);
     if (request == NULL) {
-        gv_client_answer(client, GV_PROBLEM_OVERLOADED, NULL);
-        gv_client_done(client, gv_client_must_close(client));
+        gv_client_end_with(client, GV_PROBLEM_OVERLOADED, NULL);
     } else {
         after_reading(request, gv_reading_start(request, &failure), &failure);
     }

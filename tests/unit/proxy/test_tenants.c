@@ -14,6 +14,12 @@ static const struct gv_api_key *find(const struct gv_tenants *tenants, const cha
     return gv_tenants_find_key(tenants, gv_slice_text(key));
 }
 
+static const struct gv_tenant *owner_of(const struct gv_tenants *table, struct gv_slice key)
+{
+    const struct gv_api_key *found = gv_tenants_find_key(table, key);
+    return found == NULL ? NULL : found->tenant;
+}
+
 static void each_key_finds_its_tenant_and_no_other_key_does(void)
 {
     static char texts[KEYS][32];
@@ -52,7 +58,7 @@ static void a_key_without_a_name_has_a_digest_unless_it_is_short(void)
     CU_ASSERT_STRING_EQUAL(find(tenants, "sk-0123456789abcdefg")->name, "20bd20a4802d");
     CU_ASSERT_STRING_EQUAL(find(tenants, shared)->name, "97a1e6e7d1d3");
     CU_ASSERT_STRING_EQUAL(find(tenants, "sk-0123456789abcdef")->name, "(short)");
-    CU_ASSERT_PTR_NULL(gv_tenants_find(tenants, gv_slice_text(shared)));
+    CU_ASSERT_PTR_NULL(owner_of(tenants, gv_slice_text(shared)));
     gv_tenants_free(tenants);
 }
 
@@ -71,7 +77,7 @@ static void the_keys_of_a_tenant_share_its_rate_limit_and_the_default_names_nobo
     CU_ASSERT_DOUBLE_EQUAL(limits[1].per_second, 0.5, 0);
     CU_ASSERT_EQUAL_FATAL(gv_rate_limiter_new(limits, 2, 0, &limiter), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_tenants_new(&config, limiter, &tenants), GV_OK);
-    const struct gv_tenant *acme = gv_tenants_find(tenants, gv_slice_text("k1"));
+    const struct gv_tenant *acme = owner_of(tenants, gv_slice_text("k1"));
     CU_ASSERT_PTR_EQUAL(find(tenants, "k2")->tenant, acme);
     CU_ASSERT_STRING_EQUAL(find(tenants, "k2")->name, "b");
     CU_ASSERT_PTR_EQUAL(acme->rate_limiter, limiter);
@@ -95,7 +101,7 @@ static void when_memory_runs_out_no_table_is_made_and_no_key_is_found(void)
         CU_ASSERT_EQUAL(gv_tenants_new(&config, NULL, &tenants), GV_ENOMEM);
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), 0);
     }
-    CU_ASSERT_PTR_NULL(gv_tenants_find(tenants, gv_slice_text("k")));
+    CU_ASSERT_PTR_NULL(owner_of(tenants, gv_slice_text("k")));
     gv_tenants_free(tenants);
 }
 

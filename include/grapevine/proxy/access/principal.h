@@ -46,11 +46,11 @@ enum gv_auth_need {
     GV_AUTH_CHANGE
 };
 
-/* What a call takes from the limits of a tenant. */
+/* What a call takes from the limits of a tenant. A request for one worker is also charged tokens,
+ * by the `work` of its row in api/route.h. */
 enum gv_route_charge {
     GV_CHARGE_FREE = 0, /* no engine works for it, or no tenant may call it */
-    GV_CHARGE_REQUEST,  /* it counts against limits of requests */
-    GV_CHARGE_USAGE     /* also against limits of tokens, by the `work` of api/route.h */
+    GV_CHARGE_REQUEST   /* it counts against limits of requests */
 };
 
 struct gv_route_rule {
