@@ -14,14 +14,13 @@ from functools import partial
 from pathlib import Path
 
 from lib.driver import Driver, check_names
+from lib.load import figures
+from lib.load.cpu import lateness_problem
+from lib.load.fleets.fleet import MOCK_SCALE, start_mocks
+from lib.load.workloads.client import Client
+from lib.load.workloads.senders import Agents
 from lib.operations.events import EVENTS, twin_of
 from lib.operations.trial import Plan, Record, measure
-from lib.overload import figures
-from lib.overload.client import Client
-from lib.overload.contenders import start_mocks
-from lib.overload.loads import Agents
-from lib.overload.on_mocks import ENGINE_TOKENS, ENGINES
-from lib.overload.points import check_lateness
 from lib.proxies import ALL_CORES, Proxy, Setup
 from lib.run import BenchmarkError, processes
 from lib.table import print_table
@@ -115,8 +114,9 @@ def disruptions(
         for text in [*failures, *record.wrongly_blamed.values()]:
             print(f"{name} at {load:g}: {text}", file=sys.stderr)
     print_table(HEADS, rows)
-    if not DRIVER.is_short:
-        check_lateness(max(figures.quantile(record.lateness_s, 0.99) for record in records.values()))
+    lateness_s = max(figures.quantile(record.lateness_s, 0.99) for record in records.values())
+    if lateness_problem(lateness_s) and not DRIVER.is_short:
+        raise BenchmarkError(lateness_problem(lateness_s))
 
 
 async def read_gauges(nodes: list[Proxy], users: int, seconds: float) -> list[int]:
@@ -128,11 +128,11 @@ async def read_gauges(nodes: list[Proxy], users: int, seconds: float) -> list[in
 
 
 def follow_gauge(load: float, seconds: float) -> list[object]:
-    users, engines = Agents(0).users_at(load, FIRST_ENGINES, ENGINE_TOKENS), FIRST_ENGINES
+    users, engines = Agents(0).users_at(load, FIRST_ENGINES, MOCK_SCALE.kv_tokens), FIRST_ENGINES
     cells: list[object] = [f"{load:g}", users]
     for _ in range(2):
         with processes(own_sessions=True) as group:
-            nodes = Setup(group, start_mocks(group, ENGINES, engines), ALL_CORES).cluster(2, "--threads=1")
+            nodes = Setup(group, start_mocks(group, count=engines), ALL_CORES).cluster(2, "--threads=1")
             gauges = asyncio.run(read_gauges(nodes, users, seconds))
         cells.append(" and ".join(map(str, gauges)))
         engines = max(1, *gauges)

@@ -1,49 +1,55 @@
 """The parts `target` and `frontier` of `tools/bench overload`: their figures, targets and chart."""
 
 import itertools
+import tempfile
 import unittest
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 from xml.etree import ElementTree
 
-from launcher.process import Processes
-from lib.overload import chart, sweep_report, targets
-from lib.overload.client import Client, Exchange
-from lib.overload.contenders import Grapevine
-from lib.overload.figures import Figures, Players, share_within
-from lib.overload.grid import Grid
-from lib.overload.kept import Conditions, Point, Record
-from lib.overload.loads import Chats
-from lib.overload.part import Given
-from lib.overload.report import longest, tail
-from lib.overload.results import Results
-from lib.overload.sweep import TARGET
+from lib.load import contenders
+from lib.load.figures import Figures, Request, share_within
+from lib.load.fleets.engines import Engines
+from lib.load.point import Point
+from lib.load.reports import chart, frontier
+from lib.load.reports.tables import LONGEST, TAIL, WITHIN, Grid
+from lib.load.runner import Runner, target_of
+from lib.load.site import Site
+from lib.load.store import Record
+from lib.load.suites.overload import TARGETS, contender_of
+from lib.load.workloads import own
 from lib.run import BenchmarkError
-from overload import TRACE, check_choice
 
 WARM_AT, END = 60, 180
-TODAY = Conditions(END, "", "today")
+LOAD = TARGETS.load("60")
 
 
-def served(ttft_s: float, at: float = 100) -> Exchange:
-    return Exchange(at - ttft_s, at, at + 1)
+def served(ttft_s: float, at: float = 100) -> Request:
+    return Request(at - ttft_s, at, at + 1)
 
 
-def queued(for_s: float) -> Exchange:
-    return Exchange(END - for_s)
+def queued(for_s: float) -> Request:
+    return Request(END - for_s)
 
 
-def turns(*exchanges: Exchange, target_s: float | None = None) -> Figures:
-    return Figures.of(exchanges, WARM_AT, END, target_s)
+def point_of(name: str) -> Point:
+    return LOAD.point(contender_of(name), 1)
 
 
-def record(*exchanges: Exchange, target_s: float | None = None) -> Record:
-    return Record({"turns": turns(*exchanges, target_s=target_s)}, TODAY, 0)
+def record(*requests: Request, target_s: float | None = None) -> Record:
+    """It is a run of `off`, though a grid may put it under any contender."""
+    setting = LOAD.setups(END)[point_of("off").pair].setting
+    return Record(point_of("off"), setting, {"turns": Figures.of(requests, WARM_AT, END, target_s)})
+
+
+def grid(runs: dict[str, Record]) -> Grid:
+    return {(LOAD.title, contender_of(name)): [each] for name, each in runs.items()}
 
 
 class Attainment(unittest.TestCase):
-    def share(self, *exchanges: Exchange) -> float | None:
-        return share_within(10, exchanges, WARM_AT, END)
+    def share(self, *requests: Request) -> float | None:
+        return share_within(10, requests, WARM_AT, END)
 
     def test_a_first_token_at_the_target_meets_it(self) -> None:
         self.assertEqual((self.share(served(10)), self.share(served(10.1))), (1, 0))
@@ -62,67 +68,71 @@ class Attainment(unittest.TestCase):
 
     def test_a_near_miss_is_not_rounded_up(self) -> None:
         for met, wanted in ((98, "98.9"), (99, "99.0")):
-            point = turns(*[served(1)] * met, served(20), target_s=10)
-            self.assertEqual(sweep_report.within_percent(point), wanted)
+            run = record(*[served(1)] * met, served(20), target_s=10)
+            self.assertEqual(WITHIN.cell([run]), wanted)
 
 
 class Starvation(unittest.TestCase):
     def test_a_p99_that_is_still_queued_is_a_lower_bound(self) -> None:
-        point = turns(*[served(1)] * 98, queued(170), queued(175))
-        self.assertEqual(tail(point), "> 170")
-        ended = replace(point, is_p99_open=False)
-        with_arrow, without = (sweep_report.chart({"kv": each}).count("<path") for each in (point, ended))
+        run = record(*[served(1)] * 98, queued(170), queued(175))
+        self.assertEqual(TAIL.cell([run]), "> 170")
+        ended = replace(run, players={"turns": replace(run.figures, is_p99_open=False)})
+        with_arrow, without = (frontier.chart(grid({"kv": each})).count("<path") for each in (run, ended))
         self.assertEqual(with_arrow, without + 1)
 
     def test_a_median_is_a_lower_bound_only_if_a_queued_request_could_raise_it(self) -> None:
         for queued_s, wanted in ((10, "> 20"), (25, "> 25"), (40, "30")):
-            median = Figures.median([turns(served(20)), turns(queued(queued_s)), turns(served(30))])
-            self.assertEqual((tail(median), longest(median)), (wanted, wanted))
+            runs = [record(served(20)), record(queued(queued_s)), record(served(30))]
+            self.assertEqual((TAIL.cell(runs), LONGEST.cell(runs)), (wanted, wanted))
 
     def test_the_chart_names_a_tail_that_hides_above_the_p99(self) -> None:
-        point = turns(*[served(10)] * 99, queued(21))
-        self.assertEqual((tail(point), longest(point)), ("10", "> 21"))
-        self.assertIn("ThunderAgent (max &gt; 21 s)", sweep_report.chart({"thunderagent": point}))
-        self.assertNotIn("(max", sweep_report.chart({"thunderagent": turns(*[served(10)] * 99, queued(20))}))
+        run, shorter = (record(*[served(10)] * 99, queued(seconds)) for seconds in (21, 20))
+        self.assertEqual((TAIL.cell([run]), LONGEST.cell([run])), ("10", "> 21"))
+        self.assertIn("ThunderAgent (max &gt; 21 s)", frontier.chart(grid({"thunderagent": run})))
+        self.assertNotIn("(max", frontier.chart(grid({"thunderagent": shorter})))
 
 
 class Targets(unittest.TestCase):
     def test_a_target_is_in_seconds_or_relative_to_off(self) -> None:
-        known = {Point("60", "off"): record(served(16))}
-        self.assertEqual(
-            [targets.target_of(Point("60", name), known) for name in ("1.25x", "0.5s", "off")], [20, 0.5, None]
-        )
+        known = {point_of("off"): record(served(16))}
+        self.assertEqual([target_of(point_of(name), known) for name in ("1.25x", "0.5s", "off")], [20, 0.5, None])
 
     def test_a_relative_target_needs_a_p99(self) -> None:
-        for known in ({}, {Point("60", "off"): record()}):
-            self.assertRaisesRegex(BenchmarkError, "add off to --routers", targets.target_of, Point("60", "2x"), known)
+        for known in ({}, {point_of("off"): record()}):
+            self.assertRaisesRegex(BenchmarkError, "needs a TTFT p99 of `off`", target_of, point_of("2x"), known)
 
-    def test_only_relative_targets_wait_for_off(self) -> None:
-        for names, first in ((("2x", "off", "1s"), ["off", "1s"]), (("2x", "1s"), ["2x", "1s"])):
-            self.assertEqual([each.router for each in Grid(TARGET, ("60",), names, range(1)).missing({})], first)
+    def test_only_relative_targets_wait_for_off_and_bring_it_along(self) -> None:
+        for names in (("2x", "off", "1s"), ("2x", "1s")):
+            plan = TARGETS.choice(["60"], names, range(1, 2)).plan(END)
+            self.assertEqual(list(plan.ready({})), [point_of("off"), point_of("1s")])
+            self.assertIn(point_of("2x"), plan.ready({point_of("off"): record(served(1))}))
 
     def test_other_names_are_refused(self) -> None:
-        check_choice(TARGET, ("off", "0.1s", "3x"), (), TRACE)
+        TARGETS.choice((), ("off", "0.1s", "3x"), range(1))
         for name in ("kv", "0s", "30", "-1x", "infs", ""):
-            self.assertRaisesRegex(BenchmarkError, f"not '{name}'", check_choice, TARGET, (name,), (), TRACE)
+            self.assertRaisesRegex(BenchmarkError, f"not '{name}'", TARGETS.choice, (), (name,), range(1))
 
     def test_nodes_and_clients_get_the_same_target(self) -> None:
-        def start(given: Given, load: str, contender: str, _: Processes) -> Players:
-            return {f"{load} {contender} {given.grapevine.flags}": (Chats(), Client([]))}
-
-        given, known = Given(Grapevine(Path(), "-v"), Path()), {Point("60", "off"): record(served(15.75))}
-        players = targets.start(replace(TARGET, start=start), given, known, Point("60", "2x"), Processes(Path()))
-        self.assertEqual(players["60 grapevine -v --ttft-target-secs 31.5"][1].target_s, 31.5)
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        runner = Runner(LOAD.setups(0.01), Site(Path(), scratch), scratch, flags="-v")
+        start = self.enterContext(mock.patch.object(contenders, "start_routers"))
+        start.return_value = contenders.Routers(["http://127.0.0.1:1"])
+        self.enterContext(mock.patch.object(LOAD.fleet, "start", return_value=Engines([])))
+        self.enterContext(mock.patch("lib.load.runner.output_of", return_value=""))
+        play = self.enterContext(mock.patch.object(own, "measure", return_value=record().players))
+        runner.measure(point_of("2x"), {point_of("off"): record(served(15.75))})
+        self.assertEqual(start.call_args.args[0].flags[-3:], ["-v", "--ttft-target-secs", "31.5"])
+        self.assertEqual([client.target_s for _, client in play.call_args.args[0].values()], [31.5, 31.5])
 
     def test_the_table_has_the_true_multiple_after_off_has_changed(self) -> None:
-        runs = {("60", "2x"): [record(served(1), target_s=30)], ("60", "off"): [record(served(20))]}
-        self.assertIn("target 30 s (1.5 times", sweep_report.table(Results(runs)))
+        runs = grid({"2x": record(served(1), target_s=30), "off": record(served(20))})
+        self.assertIn("target 30 s (1.5 times", frontier.table(runs))
 
 
 class Chart(unittest.TestCase):
     def test_the_curve_follows_the_targets_rather_than_their_results(self) -> None:
-        records = {f"{at}s": turns(served(p99), target_s=at) for at, p99 in ((30, 20), (9, 50), (100, 60))}
-        svg = ElementTree.fromstring(sweep_report.chart(records))
+        runs = grid({f"{at}s": record(served(p99), target_s=at) for at, p99 in ((30, 20), (9, 50), (100, 60))})
+        svg = ElementTree.fromstring(frontier.chart(runs))
         names = [each.text for each in svg.iterfind("{*}text[@fill]")]
         self.assertEqual(names, ["100 s", "30 s", "9 s, given up"])
         dots = [(each.get("cx"), each.get("cy")) for each in svg.iterfind(f"{{*}}circle[@r='{chart.DOT_RADIUS}']")]

@@ -11,7 +11,7 @@ from unittest import mock
 import public
 from launcher.cluster import start_engines
 from launcher.loopback import url_of
-from lib.public.results import Store
+from lib.load.store import Store
 from lib.run import processes
 
 
@@ -40,4 +40,4 @@ class WithEngines(unittest.TestCase):
         return printed.getvalue()
 
     def store(self) -> Store:
-        return Store(self.results)
+        return public.store_in(self.results)

@@ -4,7 +4,7 @@ import json
 import random
 from pathlib import Path
 
-from lib.public.workloads import WORKLOADS
+from lib.load.workloads.public import WORKLOADS
 from mock_fleet import WithEngines
 
 SMALL = "--tokenizer openai-community/gpt2 --shrink 16 --kv-tokens 9600 --runs 1 --steps 4 --length 0.5".split()
@@ -33,9 +33,12 @@ class Tools(WithEngines):
                 fleet = ("--engines", *urls, "--prefill-tps", SPEEDS.get(name, 8000), "--agents", agents, *SMALL)
                 routers = ("--contenders", "round-robin", "--router", f"a={urls[0]}", "--router", f"b={urls[0]}")
                 self.public(*fleet, *routers, "--workloads", name)
-                results = {point.contender.name: result for point, result in self.store().results.items()}
+                results = {point.contender.name: result for point, result in self.store().records.items()}
                 self.assertEqual([result.figures.failed for result in results.values()], [0, 0, 0])
                 for contender in "ab":
-                    self.assertLess(results[contender].cached_share or 0, 0.95)
-                    self.assertGreater(results[contender].figures.sent, 5)
-                self.assertAlmostEqual(results["a"].cached_share or 0, results["b"].cached_share or 1, delta=0.1)
+                    self.assertLess(results[contender].figures.cached_share or 0, 0.95)
+                    self.assertGreater(results[contender].figures.sent or 0, 5)
+                    self.assertGreater(results[contender].figures.output_tokens_per_s or 0, 0)
+                self.assertAlmostEqual(
+                    results["a"].figures.cached_share or 0, results["b"].figures.cached_share or 1, delta=0.1
+                )

@@ -12,17 +12,20 @@ import threading
 import unittest
 from pathlib import Path
 
-from lib.public import aiperf, inference_perf, mockers, sglang, traces
-from lib.public.analysis import Comparison, Goal, capacity
-from lib.public.contenders import Contender
-from lib.public.cpu import BUSY_MAX, Watch, limited_by
-from lib.public.job import Request
-from lib.public.report import Report
-from lib.public.results import Figures, Point, Result, Setting, Store, figures_of
-from lib.public.scale import Scale
-from lib.public.workloads import WORKLOADS
+import public
+from lib.load.contenders import Contender
+from lib.load.cpu import BUSY_MAX, Watch, limited_by
+from lib.load.figures import Figures, Request
+from lib.load.fleets import mockers
+from lib.load.point import Point, Setting
+from lib.load.reports.analysis import Comparison, Goal, capacity
+from lib.load.reports.evaluation import Report
+from lib.load.reports.spread import Runs
+from lib.load.scale import Scale
+from lib.load.store import Record
+from lib.load.workloads import aiperf, inference_perf, sglang, traces
+from lib.load.workloads.public import WORKLOADS
 from lib.run import BenchmarkError
-from lib.spread import Runs
 
 REPORTS = Path(__file__).with_name("reports")  # written by the real tools, and cut to three requests
 PUBLISHED = Scale(8, 307_328, 15_000, 131_072)
@@ -30,15 +33,23 @@ SETTING = Setting("8 engines", PUBLISHED, "", 1)
 GOAL = Goal(90, 5)
 
 
-def result(name: str, load: float, run: int, ttft_s: float, routers: int = 1, per_s: float = 1) -> Result:
-    point = Point("shared-prefix", load, Contender(name, routers), run)
-    figures = Figures([ttft_s] * 10, 0, 10, 0, {}, per_s)
+def answered(sent_at: float, ended_at: float, ttft_s: float) -> Request:
+    return Request.reported(sent_at, ended_at, ttft_s, "", 10)
+
+
+def refused(sent_at: float, ended_at: float, error: str) -> Request:
+    return Request.reported(sent_at, ended_at, None, error, 0)
+
+
+def result(name: str, load: float, run: int, ttft_s: float, routers: int = 1, per_s: float = 1) -> Record:
+    figures = Figures(per_s, ttft_s, ttft_s, ttft_s, cached_share=0.5, sent=10)
     if math.isinf(ttft_s):
-        figures = Figures([], 10, 10, 10, {"refused": 10}, per_s)
-    return Result(point, SETTING, figures, 0.5, 0.2, 0.1, "a machine")
+        figures = dataclasses.replace(figures, failed=10, errors={"refused": 10})
+    point = Point("shared-prefix", load, "own", Contender(name, routers), run)
+    return Record(point, SETTING, {"requests": figures}, "a machine", machine_busy=0.2, tool_busy=0.1)
 
 
-def runs(name: str, load: float, *ttfts_s: float, routers: int = 1) -> list[Result]:
+def runs(name: str, load: float, *ttfts_s: float, routers: int = 1) -> list[Record]:
     return [result(name, load, run, ttft_s, routers) for run, ttft_s in enumerate(ttfts_s)]
 
 
@@ -56,49 +67,50 @@ class Evidence(unittest.TestCase):
 
 class Requests(unittest.TestCase):
     def test_the_report_of_each_tool_is_read_with_its_failures(self) -> None:
-        for module, ttft_s in ((inference_perf, 0.04002), (aiperf, 0.04354), (sglang, 0.01608)):
+        for module, ttft_s, tokens in ((inference_perf, 0.04002, 95), (aiperf, 0.04354, 38), (sglang, 0.01608, 16)):
             with self.subTest(module.__name__):
                 *good, failed = module.read(REPORTS / module.TOOL.package.name)
-                self.assertAlmostEqual(good[0].ttft_s, ttft_s, places=4)
-                self.assertTrue(all(not each.error and each.start_s + each.ttft_s <= each.end_s for each in good))
-                self.assertEqual((len(good), failed.ttft_s), (2, math.inf))
-                self.assertIn("context length", failed.error)
+                self.assertAlmostEqual(good[0].wait_s(), ttft_s, places=4)
+                self.assertTrue(all(not each.failure and each.first_at <= each.ended_at for each in good))
+                self.assertEqual((len(good), good[0].output_tokens, failed.wait_s()), (2, tokens, math.inf))
+                self.assertIn("context length", failed.failure)
 
     def test_failed_requests_count_as_the_slowest(self) -> None:
         for failed, expected_s in ((0, 90), (10, 90), (11, math.inf)):
-            requests = [Request(i, i + 1, i + 1) for i in range(100 - failed)] + [Request.failed(0, 1, "no")] * failed
-            figures = figures_of(requests, 0)
+            requests = [answered(i, i + 1, i + 1) for i in range(100 - failed)] + [refused(0, 1, "no")] * failed
+            figures = Figures.of_ended(requests, 0)
             self.assertEqual((figures.ttft_s(90), figures.failed, figures.sent), (expected_s, failed, 100))
 
     def test_the_warm_up_counts_only_with_its_failures(self) -> None:
-        figures = figures_of([Request(1, 2, 9), Request(2, 3, 1), Request.failed(0, 1, "no"), Request(3, 4, 1)], 0.5)
+        figures = Figures.of_ended([answered(1, 2, 9), answered(2, 3, 1), refused(0, 1, "no"), answered(3, 4, 1)], 0.5)
         self.assertEqual((figures.ttft_s(100), figures.failed, figures.errors), (1, 1, {"no": 1}))
 
     def test_throughput_is_what_the_fleet_finishes_and_not_what_is_offered(self) -> None:
         for offered, finished in ((10, 10), (10, 4)):
-            requests = [Request(i / offered, 20 + i / finished, 1) for i in range(3000)]
-            self.assertAlmostEqual(figures_of(requests, 1 / 3).per_s, finished, delta=0.02)
-        self.assertEqual(figures_of([Request(0, 4, 1)] * 8, 0).per_s, 2)
+            requests = [answered(i / offered, 20 + i / finished, 1) for i in range(3000)]
+            self.assertAlmostEqual(Figures.of_ended(requests, 1 / 3).per_s, finished, delta=0.02)
+        figures = Figures.of_ended([answered(0, 4, 1)] * 8, 0)
+        self.assertEqual((figures.per_s, figures.output_tokens_per_s), (2, 20))
 
     def test_responses_that_outlast_the_sending_count(self) -> None:
-        requests = [Request(i / 25, 10 + (i + 1) / 5, 1) for i in range(200)]
-        self.assertEqual(figures_of(requests, 1 / 3).per_s, 200 / 50)
+        requests = [answered(i / 25, 10 + (i + 1) / 5, 1) for i in range(200)]
+        self.assertEqual(Figures.of_ended(requests, 1 / 3).per_s, 200 / 50)
         for seed in range(200):
             draw = random.Random(seed)
             served, delay_s = draw.uniform(0.1, 25), draw.uniform(0, 20)
-            requests = [Request(i / 25, delay_s + (i + 1) / served, 1) for i in range(200)]
-            per_s = figures_of(requests, draw.choice([0, 1 / 3])).per_s
-            self.assertTrue(200 / requests[-1].end_s <= per_s <= served + 0.2, seed)
-        self.assertEqual(figures_of([Request.failed(0, 1, "no")], 0).per_s, 0)
+            requests = [answered(i / 25, delay_s + (i + 1) / served, 1) for i in range(200)]
+            per_s = Figures.of_ended(requests, draw.choice([0, 1 / 3])).per_s
+            self.assertTrue(200 / (requests[-1].ended_at or 0) <= per_s <= served + 0.2, seed)
+        self.assertEqual(Figures.of_ended([refused(0, 1, "no")], 0).per_s, 0)
 
     def test_a_backlog_from_the_warm_up_adds_no_throughput(self) -> None:
-        requests = [Request(i / 10, max(15, i / 10 + 1), 1) for i in range(300)]
-        self.assertAlmostEqual(figures_of(requests, 1 / 3).per_s, 10, delta=0.1)
+        requests = [answered(i / 10, max(15, i / 10 + 1), 1) for i in range(300)]
+        self.assertAlmostEqual(Figures.of_ended(requests, 1 / 3).per_s, 10, delta=0.1)
 
     def test_a_quick_point_cannot_meet_the_limit_by_dropping_its_warm_up(self) -> None:
-        requests = [Request.failed(i, i + 30, "timeout") if i < 25 else Request(i, i + 2, 1) for i in range(90)]
+        requests = [refused(i, i + 30, "timeout") if i < 25 else answered(i, i + 2, 1) for i in range(90)]
         self.assertEqual(
-            [figures_of(requests, 1 / 3, is_quick).ttft_s(90) for is_quick in (False, True)], [1, math.inf]
+            [Figures.of_ended(requests, 1 / 3, is_quick).ttft_s(90) for is_quick in (False, True)], [1, math.inf]
         )
 
     def test_a_point_is_limited_by_cpu_time_only_while_its_load_runs(self) -> None:
@@ -175,7 +187,7 @@ class Reports(WithFolder):
         self.assertEqual(Report(results, GOAL).capacities().rows[0][1:], ["Grapevine", "≥ 2.5", "2", "3", "2"])
 
     def test_the_report_opens_with_a_verdict_that_the_runs_support(self) -> None:
-        def searched(name: str, knees: list[tuple[float, float]]) -> list[Result]:
+        def searched(name: str, knees: list[tuple[float, float]]) -> list[Record]:
             """A knee is a load that just meets the limit, and one that misses it. 0 was not measured."""
             return [
                 dataclasses.replace(result(name, load, run, ttft_s), is_searched=True)
@@ -215,19 +227,27 @@ class Reports(WithFolder):
             self.assertEqual({len(row) for row in section.rows}, {len(section.heads)})
             self.assertNotRegex("\n".join(cell for row in section.rows for cell in row), r"\d.*[ ;/].*\d")
 
-    def test_results_of_the_last_release_are_read(self) -> None:
-        Store(self.folder).add(kept := result("smg", 1, 1, 1))
-        file = next(self.folder.glob("points/*"))
-        stored = json.loads(file.read_text())
-        del stored["is_searched"], stored["version"], stored["estimates"], stored["setting"]["quick_s"]
-        del stored["point"]["contender"]["tuning"]
-        file.write_text(json.dumps(stored))
-        self.assertEqual(Store(self.folder).results, {kept.point: kept})
+    def test_results_of_the_last_release_are_read_and_taken_over(self) -> None:
+        stored = {
+            "format": 1,
+            "point": {"workload": "shared-prefix", "load": 1, "contender": {"name": "smg", "routers": 1}, "run": 1},
+            "setting": {"engines": "8 engines", "scale": vars(PUBLISHED), "trace": "", "length": 1},
+            "figures": {"ttfts_s": [1] * 10, "missing": 0, "sent": 10, "failed": 0, "errors": {}, "per_s": 1},
+            **{"cached_share": 0.5, "machine_busy": 0.2, "tool_busy": 0.1, "machine": "a machine"},
+        }
+        (self.folder / "points").mkdir()
+        (self.folder / "points/broken.json").write_text("[]")
+        self.assertRaisesRegex(BenchmarkError, "broken.json.*Remove it", public.store_in, self.folder)
+        (self.folder / "points/broken.json").write_text(json.dumps(stored))
+        public.store_in(self.folder).add(new := result("smg", 2, 1, 1))
+        old = result("smg", 1, 1, 1)
+        old.players["requests"] = dataclasses.replace(old.figures, ttfts_s=[1] * 10)
+        self.assertEqual(list(public.store_in(self.folder).records.values()), [old, new])
 
     def test_text_of_users_and_engines_stays_text(self) -> None:
         text = "<img src=x>&amp;\x1b[2J"
-        figures = Figures([1], 1, 2, 1, {text: 1}, 1)
-        one = Result(result(text, 1, 1, 1).point, Setting(text, PUBLISHED, text, 1), figures, None, 0, 0, "")
+        figures = Figures(1, 1, math.inf, math.inf, sent=2, failed=1, errors={text: 1})
+        one = Record(result(text, 1, 1, 1).point, Setting(text, PUBLISHED, text, 1), {"requests": figures})
         report = Report([one], Goal(50, 5))
         self.assertNotIn("img", Tags(report.html()).names)
         self.assertIn("<img src=x>&amp;\\x1b[2J", Tags(report.html()).text)
@@ -248,16 +268,17 @@ class Reports(WithFolder):
     def test_results_are_kept_and_those_of_another_fleet_refused(self) -> None:
         kept = runs("smg", 1.5, 1, math.inf)
         for each in kept:
-            Store(self.folder).add(each)
-        self.assertEqual(list(Store(self.folder).results.values()), kept)
+            public.store_in(self.folder).add(each)
+        self.assertEqual(list(public.store_in(self.folder).records.values()), kept)
         with self.assertRaisesRegex(BenchmarkError, "length 1, not 2.*--results"):
-            Store(self.folder).add(dataclasses.replace(kept[0], setting=dataclasses.replace(SETTING, length=2)))
+            public.store_in(self.folder).add(
+                dataclasses.replace(kept[0], setting=dataclasses.replace(SETTING, length=2))
+            )
         shrunk = dataclasses.replace(SETTING, scale=dataclasses.replace(SETTING.scale, shrink=8))
         with self.assertRaisesRegex(BenchmarkError, r"with shrink \d+, not 8\. "):
-            Store(self.folder).add(dataclasses.replace(kept[0], setting=shrunk))
-        (self.folder / "points/broken.json").write_text("[]")
-        with self.assertRaisesRegex(BenchmarkError, "broken.json.*Remove it"):
-            Store(self.folder)
+            public.store_in(self.folder).add(dataclasses.replace(kept[0], setting=shrunk))
+        with self.assertRaisesRegex(BenchmarkError, "with engines '8 engines', not 'mockers'"):
+            public.store_in(self.folder).check(("shared-prefix", "scaled-mockers"), Setting("mockers", PUBLISHED))
 
 
 class Scaling(WithFolder):

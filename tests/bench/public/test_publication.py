@@ -8,18 +8,18 @@ import tempfile
 import unittest
 from collections import Counter
 from dataclasses import replace
-from pathlib import Path
 from unittest import mock
 
 import public
-from lib import tuning
-from lib.public import manual, mockers
-from lib.public.analysis import GOAL
-from lib.public.contenders import Contender
-from lib.public.kept import KeptStore
-from lib.public.publication import COURSES, Publication
-from lib.public.results import Figures, Point, Result, Setting
-from lib.published import RESULTS, source_note
+from lib.load import tuning
+from lib.load.contenders import Contender
+from lib.load.figures import Figures
+from lib.load.fleets import mockers
+from lib.load.plan import Plan
+from lib.load.point import Point, Setting
+from lib.load.reports.analysis import GOAL
+from lib.load.store import Record, Store
+from lib.load.suites import public_manual as manual
 from lib.run import BenchmarkError
 
 BEST = tuning.DYNAMO[2]
@@ -27,33 +27,30 @@ BEST = tuning.DYNAMO[2]
 KNEES = {"grapevine": 1.05, "dynamo": 0.5, "round-robin": 0.01, "smg": 9}
 
 
-def modelled(point: Point) -> Result:
-    knee = COURSES[point.workload].tuning_load * (
-        1.2 if point.contender.tuning == BEST else KNEES[point.contender.name]
-    )
-    figures = Figures([GOAL.ttft_s * math.exp(point.load / knee - 1)], 0, 1, 0, {}, 1)
+def modelled(point: Point) -> Record:
+    factor = 1.2 if point.contender.tuning == BEST else KNEES[point.contender.name]
+    ttft_s = GOAL.ttft_s * math.exp(point.load / (tuning.PUBLIC_LOADS[point.workload] * factor) - 1)
+    figures = Figures(1, ttft_s, ttft_s, ttft_s, sent=1)
     if point.contender.name == "round-robin":
-        figures = Figures([], 1, 1, 1, {"timeout": 1}, 0)
-    return Result(point, Setting("mockers", mockers.SCALES[point.workload], "", 1), figures, None, 0, 0, "", True)
+        figures = Figures(0, math.inf, math.inf, math.inf, sent=1, failed=1, errors={"timeout": 1})
+    return Record(point, Setting("mockers", mockers.SCALES[point.workload]), {"requests": figures}, is_searched=True)
 
 
-def finished(publication: Publication) -> dict[Point, Result]:
-    results: dict[Point, Result] = {}
-    while publication.expected(results):
-        wave: list[Point] = []
-        while point := publication.choose(results, wave, math.inf):
-            wave.append(point)
+def finished(plan: Plan) -> dict[Point, Record]:
+    results: dict[Point, Record] = {}
+    while plan.missing(results):
+        wave = list(plan.ready(results))
         assert wave and not results.keys() & wave
         results |= {point: modelled(point) for point in wave}
     return results
 
 
 class Publishing(unittest.TestCase):
-    results: dict[Point, Result]
+    results: dict[Point, Record]
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.results = {point: one for name in COURSES for point, one in finished(Publication.of([name])).items()}
+        cls.results = {point: one for name in manual.LADDERS for point, one in finished(manual.plan([name])).items()}
 
     def setUp(self) -> None:
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
@@ -62,14 +59,14 @@ class Publishing(unittest.TestCase):
         manual.PAGE.write_text("before\n<!-- tools/bench public --docs -->\nold\n<!-- end -->\nafter\n")
 
     def test_only_winners_are_measured_and_later_runs_need_two_loads(self) -> None:
-        reported = [each.point for each in Publication.of().reported(self.results)]
-        self.assertEqual({point.run for point in self.results.keys() - reported}, set(tuning.SEEDS))
+        reported = manual.plan().covered(self.results)
+        self.assertEqual({point.seed for point in self.results.keys() - reported}, set(tuning.SEEDS))
         self.assertEqual({point.contender.tuning for point in reported}, {"", BEST})
-        self.assertEqual(max(Counter(replace(point, load=0) for point in reported if point.run > 1).values()), 2)
+        self.assertEqual(max(Counter(replace(point, load=0) for point in reported if point.seed > 1).values()), 2)
 
     def test_docs_writes_the_table_the_failures_and_the_losses_without_measuring(self) -> None:
         with (
-            mock.patch.object(KeptStore, "_read", return_value=self.results.values()),
+            mock.patch.object(public, "Store", return_value=Store(None, self.results.values())),
             mock.patch.object(sys, "argv", ["public", "--docs"]),
             contextlib.redirect_stdout(io.StringIO()),
         ):
@@ -87,16 +84,17 @@ class Publishing(unittest.TestCase):
         self.assertEqual(manual.files(dict(list(self.results.items())[:-1])), {})
 
     def test_a_run_resumes_from_the_data_alone(self) -> None:
-        publication, store = Publication.of(["agentx"], ["dynamo", "round-robin"]), KeptStore(Path())
-        while point := publication.choose(KeptStore(Path()).results, [], math.inf):
+        plan, store = manual.plan(["agentx"], ["dynamo", "round-robin"]), Store(manual.DATA)
+        while point := next(plan.ready(Store(manual.DATA).records), None):
             store.add(modelled(point))
-        self.assertEqual(store.results.keys(), finished(publication).keys())
-        self.assertEqual({point.run for point in store.results if publication.covers(point)}, {1, 2, 3})
-        store.remove(last := Point("agentx", 6, Contender("round-robin"), 3))
-        self.assertEqual(KeptStore(Path()).results, store.results)
+        self.assertEqual(store.records.keys(), finished(plan).keys())
+        self.assertEqual({point.seed for point in plan.covered(store.records)}, {1, 2, 3})
+        last = Point("agentx", 6, mockers.ScaledMockers.name, Contender("round-robin"), 3)
+        store.remove([last])
+        self.assertEqual((Store(manual.DATA).records, set(plan.missing(store.records))), (store.records, {last}))
         other = replace(modelled(last).setting, trace="other")
         self.assertRaisesRegex(
-            BenchmarkError, "public-agentx.jsonl was measured with trace", store.check, "agentx", other
+            BenchmarkError, "public.jsonl has results of agentx with trace", store.check, last.pair, other
         )
 
     def test_docs_refuses_flags_for_grapevine(self) -> None:
@@ -109,8 +107,8 @@ class Publishing(unittest.TestCase):
 
 
 class Manual(unittest.TestCase):
-    def test_a_table_that_cites_the_data_is_what_the_data_gives(self) -> None:
-        files = manual.files(KeptStore(Path()).results)
-        self.assertEqual(bool(files), source_note(RESULTS) in " ".join(manual.PAGE.read_text().split()))
+    def test_the_tables_are_what_the_data_gives(self) -> None:
+        files = manual.files(Store(manual.DATA).records)
+        self.assertIn(manual.PAGE, files)
         for path, text in files.items():
             self.assertEqual(path.read_text(), text, "run tools/bench public --docs")

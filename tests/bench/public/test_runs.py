@@ -6,19 +6,22 @@ import os
 import signal
 import sys
 import threading
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from launcher.cluster import Node, start_node
+import public
+from launcher.cluster import start_node
 from launcher.loopback import free_port, url_of
 from launcher.process import Processes, wait_for
 from lib import load_tool_setup
-from lib.public import binary, contenders, traces
-from lib.public.fleet import Fleet
-from lib.public.job import Command, Job, Request, Tool
-from lib.public.scale import Scale
-from lib.public.workloads import WORKLOADS, Workload
+from lib.load import contenders
+from lib.load.figures import Request
+from lib.load.scale import Scale
+from lib.load.workloads import traces
+from lib.load.workloads.public import WORKLOADS
+from lib.load.workloads.tool import Command, Job, Tool, ToolWorkload
 from lib.run import BIN, BenchmarkError
 from mock_fleet import WithEngines
 
@@ -40,12 +43,15 @@ pathlib.Path(out).write_text(json.dumps(requests))
 
 
 def read(folder: Path) -> list[Request]:
-    return [Request(*row) for row in json.loads((folder / "out").read_text())]
+    return [
+        Request.reported(sent_at, ended_at, ttft_s, "", 1)
+        for sent_at, ended_at, ttft_s in json.loads((folder / "out").read_text())
+    ]
 
 
-class Repeats(Workload):
+class Repeats(ToolWorkload):
     name = title = "shared-prefix"
-    tool, read = Tool(load_tool_setup.AIPERF, ("urllib.request",)), staticmethod(read)
+    tool = Tool(load_tool_setup.AIPERF, ("urllib.request",), read)
     ladder, largest = (1, 2, 3, 4), (7200, 1000)
 
     def __init__(self, folder: Path) -> None:
@@ -68,7 +74,8 @@ class Runs(WithEngines):
     def setUp(self) -> None:
         super().setUp()
         self.workload = Repeats(self.folder)
-        self.enterContext(mock.patch.dict(WORKLOADS, {self.workload.name: self.workload}))
+        kind = mock.Mock(return_value=self.workload, title="repeats", unit=Repeats.unit, tool=Repeats.tool)
+        self.enterContext(mock.patch.dict(WORKLOADS, {self.workload.name: kind}))
         self.enterContext(mock.patch.object(load_tool_setup, "install", return_value=Path(sys.executable)))
 
     def run_on(self, urls: list[str], *more: object) -> str:
@@ -81,7 +88,7 @@ class Runs(WithEngines):
         self.run_on(urls, "--again", "grapevine")
         self.assertEqual(len({job.text_seed for job in self.workload.jobs}), 3)
         self.assertEqual(len({job.timing_seed for job in self.workload.jobs}), 1)
-        shares = [result.cached_share or 0 for result in self.store().results.values()]
+        shares = [result.figures.cached_share or 0 for result in self.store().records.values()]
         # Only the second half of a point's own requests can be cached.
         self.assertEqual(len(shares), 2)
         self.assertTrue(0.4 < max(shares) <= 0.5, shares)
@@ -100,17 +107,17 @@ class Runs(WithEngines):
 
         self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
         threading.Thread(target=interrupt, daemon=True).start()
-        with mock.patch("lib.public.bench.Processes", remember), self.assertRaises(KeyboardInterrupt):
+        with mock.patch("lib.load.runner.Processes", remember), self.assertRaises(KeyboardInterrupt):
             self.run_on(urls)
         self.assertEqual([each.is_running() for group in groups for each in group.started], [False] * 4)
         self.assertFalse(groups[0].folder.parent.exists())
-        self.assertEqual(len(self.store().results), 1)
+        self.assertEqual(len(self.store().records), 1)
         self.assertIn("Grapevine", (self.results / "report.html").read_text())
 
         self.workload.hold_from = sys.maxsize
         (self.folder / "hold").unlink()
         self.assertIn("[1/1] shared-prefix", self.run_on(urls))
-        self.assertEqual(len(self.store().results), 2)
+        self.assertEqual(len(self.store().records), 2)
         self.assertIn("All points are measured already", self.run_on(urls))
 
     def test_the_api_key_reaches_the_engines_and_no_result(self) -> None:
@@ -119,19 +126,19 @@ class Runs(WithEngines):
             self.run_on(urls)
         (self.folder / "key").write_text("sesame\n")
         printed = self.run_on(urls, "--api-key-file", self.folder / "key", "--router", f"mine={urls[0]}")
-        self.assertEqual({point.contender.name for point in self.store().results}, {"grapevine", "round-robin", "mine"})
+        self.assertEqual({point.contender.name for point in self.store().records}, {"grapevine", "round-robin", "mine"})
         self.assertNotIn("sesame", printed + "".join(file.read_text() for file in self.results.rglob("*.*")))
 
     def test_a_router_whose_port_was_taken_is_started_again(self) -> None:
         urls, taken = self.engines("--speed", 0), start_node(self.group).port
         start, starts = contenders.start_grapevine, itertools.count()
 
-        def first_on_a_taken_port(group: Processes, count: int, fleet: Fleet, flags: list[str]) -> list[Node]:
-            return start(group, count, fleet, flags if next(starts) else ["--port", str(taken)])
+        def first_on_a_taken_port(given: contenders.Start) -> contenders.Routers:
+            return start(given if next(starts) else replace(given, flags=["--port", str(taken)]))
 
         with mock.patch.object(contenders, "start_grapevine", first_on_a_taken_port):
             self.run_on(urls, "--contenders", "grapevine")
-        self.assertEqual((next(starts), len(self.store().results)), (2, 1))
+        self.assertEqual((next(starts), len(self.store().records)), (2, 1))
 
     def test_points_that_cannot_be_measured_end_the_run_and_leave_their_logs(self) -> None:
         with self.assertRaisesRegex(BenchmarkError, "3 points in a row"):
@@ -158,7 +165,7 @@ class Runs(WithEngines):
         urls = self.engines("--speed", 0)
         self.enterContext(mock.patch.dict(os.environ, PATH=str(self.folder)))
         del os.environ["GV_BIN"]
-        with mock.patch.object(binary, "BIN", self.folder), mock.patch("subprocess.Popen") as start:
+        with mock.patch.object(public, "BIN", self.folder), mock.patch("subprocess.Popen") as start:
             printed = self.run_on(urls, "--dry-run", "--quick", "--prefill-tps", 30_000)
         self.assertRegex(printed, "(?s)the real run builds one.*is assumed.*--quick ends within 15 min")
         self.assertEqual((start.call_count, self.results.exists()), (0, False))
@@ -169,15 +176,15 @@ class Runs(WithEngines):
         self.enterContext(mock.patch.dict(os.environ, PATH=f"{self.folder}:{os.environ['PATH']}", GV_BIN="absent"))
         self.assertRaisesRegex(BenchmarkError, "GV_BIN is 'absent'", self.run_on, urls)
         del os.environ["GV_BIN"]
-        with mock.patch.object(binary, "build") as build:
+        with mock.patch.object(public, "build") as build:
             self.assertIn(f"Using {self.folder}/grapevine", self.run_on(urls, "--dry-run"))
-            self.assertEqual(binary.find_folder(may_be_installed=True, may_build=True), self.folder)
+            self.assertEqual(public.find_binaries(may_be_installed=True, may_build=True), self.folder)
         build.assert_not_called()
 
     def test_the_loads_fall_while_the_limit_is_missed_and_the_report_has_what_nodes_learned(self) -> None:
         urls = self.engines("--speed", 0, "--capacity-tokens", 160_000)
         flags = "--workloads shared-prefix --contenders grapevine --runs 1 --prefill-tps 15000 --ttft-limit 0.0001"
-        with mock.patch("lib.public.loads.DOUBLINGS_MAX", 1):
+        with mock.patch("lib.load.suites.public.DOUBLINGS_MAX", 1):
             printed = self.public("--engines", *urls, "--tokenizer", self.folder, *flags.split())
         self.assertEqual([job.load for job in self.workload.jobs], [4, 2])
         for url in urls:

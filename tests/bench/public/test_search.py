@@ -7,18 +7,21 @@ import random
 import sys
 import unittest
 from concurrent.futures import Future
-from pathlib import Path
 from unittest import mock
 
-from lib.public import plan, quick, schedule
-from lib.public.analysis import Comparison, Goal, Knee
-from lib.public.loads import grid, next_load
-from lib.public.options import parse
-from lib.public.results import Figures, Point, Result, Setting
-from lib.public.scale import Scale
-from lib.public.timing import REQUESTS_MIN, timing_of
-from lib.public.verdict import findings
-from lib.public.workloads import WORKLOADS
+from lib.load import schedule
+from lib.load.figures import Figures
+from lib.load.plan import Setup, next_load
+from lib.load.point import Point, Setting
+from lib.load.reports.analysis import Comparison, Goal, Knee
+from lib.load.reports.verdict import findings
+from lib.load.scale import Scale
+from lib.load.store import Record, Store
+from lib.load.suites import quick
+from lib.load.suites.public import grid, plan_of
+from lib.load.suites.public_options import parse
+from lib.load.workloads.public import WORKLOADS, SharedPrefix
+from lib.load.workloads.tool import REQUESTS_MIN
 from lib.run import BenchmarkError
 
 NAME, GOAL = "shared-prefix", Goal(90, 5)
@@ -37,9 +40,10 @@ class QuickRun:
         with mock.patch.object(sys, "argv", ["public", "--engines", "a", "b", "--quick", *flags]):
             options = parse("")
         self.setting = quick.shorten(Setting("engines", scale, "", options.length), options.goal, token_s)
-        self.loads = plan.loads_of(options, {NAME: self.setting})
-        self.budget = quick.budget_for(self.loads.expected({}), {NAME: self.setting}, 1, 0)
-        self.results: dict[Point, Result] = {}
+        self.plan = plan_of(options, {(NAME, "own"): Setup(SharedPrefix(), mock.Mock(), self.setting)})
+        self.budget = quick.budget_for(self.plan.missing({}), self.plan, 0)
+        self.store = Store()
+        self.results = self.store.records
         self.now_s = 0.0
 
     def monotonic(self) -> float:
@@ -50,28 +54,27 @@ class QuickRun:
         if self.now_s >= self._ends_at:
             self._future.set_result(self._result)
 
-    def _submit(self, _: object, point: Point, logs: Path) -> Future[Result]:
-        wait_s = ttft_s(point.load, self._knees[point.contender.name] * self.loads.points[0].load)
-        timing = timing_of(point, self.setting)
+    def _submit(self, _: object, point: Point, records: object) -> Future[Record]:
+        wait_s = ttft_s(point.load, self._knees[point.contender.name] * self.plan.points[0].load)
+        timing = SharedPrefix().timing(point, self.setting)
         self._ends_at: float = self.now_s + self._start_s + timing.making_s + timing.sending_s
         self._ends_at += min(timing.timeout_s, wait_s + 2)
-        self._result: Result = Result(point, self.setting, Figures([wait_s], 0, 1, 0, {}, 1), None, 0, 0, "", True)
-        self._future: Future[Result] = Future()
+        self._result: Record = Record(point, self.setting, {"requests": Figures(1, wait_s, wait_s, wait_s)})
+        self._future: Future[Record] = Future()
         return self._future
 
     def run(self, ours: float, round_robin: float, smg: float, start_s: float = 10) -> str:
         """The knees are multiples of the first load. Returns the verdict."""
         self._knees: dict[str, float] = {"grapevine": ours, "round-robin": round_robin, "smg": smg}
         self._start_s: float = start_s
-        bench = mock.Mock(settings={NAME: self.setting})
-        store = mock.Mock(results=self.results, folder=Path(), add=lambda one: self.results.update({one.point: one}))
+        runner = mock.Mock()
         pool, machine = contextlib.nullcontext(mock.Mock(submit=self._submit)), mock.Mock(busy=float)
         with (
             mock.patch.multiple(schedule, time=self, ThreadPoolExecutor=lambda _: pool, Machine=lambda: machine),
             contextlib.redirect_stderr(io.StringIO()),
         ):
-            schedule.Schedule(bench, store, self.loads, 1, self.budget.seconds - quick.RESERVE_S).run()
-        bench.stop.assert_called_once()
+            schedule.Schedule(runner, self.store, self.plan, self.budget.seconds - quick.RESERVE_S).run()
+        runner.stop.assert_called_once()
         return next(findings({NAME: Comparison(list(self.results.values()), GOAL)}))[0] if self.results else ""
 
 
@@ -79,8 +82,8 @@ class Knees(unittest.TestCase):
     def test_a_search_never_passes_a_missed_load_and_ends_beside_the_knee_or_at_its_range(self) -> None:
         for seed in range(500):
             draw = random.Random(seed)
-            workload = draw.choice(list(WORKLOADS.values()))
-            loads = grid(workload.name, Setting("", H100, "", 1), 1)
+            workload = draw.choice(list(WORKLOADS.values()))()
+            loads = grid(workload, H100, 1)
             first = workload.load(H100, workload.ladder[1])
             knee, ttfts_s = first * 2 ** draw.uniform(-7, 7), dict[float, float]()
             load: float | None = first
@@ -105,10 +108,10 @@ class Knees(unittest.TestCase):
         whole, pieces = QuickRun(H100), QuickRun(H100)
         whole.run(1.3, 0.6, 1.1)
         for _ in range(6):
-            self.assertTrue(pieces.loads.expected(pieces.results))
+            self.assertTrue(pieces.plan.missing(pieces.results))
             pieces.run(1.3, 0.6, 1.1, start_s=500)
         pieces.run(1.3, 0.6, 1.1)
-        self.assertEqual((pieces.results, pieces.loads.expected(pieces.results)), (whole.results, []))
+        self.assertEqual((pieces.results, pieces.plan.missing(pieces.results)), (whole.results, []))
 
 
 class Budgets(unittest.TestCase):
@@ -123,7 +126,9 @@ class Budgets(unittest.TestCase):
             self.assertLess(run.now_s, run.budget.seconds, seed)
             self.assertEqual(run.budget.seconds > 900, "cannot keep to 15 min, since" in run.budget.statement, seed)
             for point in run.results:
-                self.assertGreaterEqual(round(point.load * timing_of(point, run.setting).sending_s), REQUESTS_MIN)
+                self.assertGreaterEqual(
+                    round(point.load * SharedPrefix().timing(point, run.setting).sending_s), REQUESTS_MIN
+                )
 
     def test_the_size_of_the_caches_does_not_matter(self) -> None:
         for tokens in (307_000, 2_200_000, 50_000_000):

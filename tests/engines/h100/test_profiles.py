@@ -13,9 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from lib.overload.client import Client
-from lib.overload.figures import measure
-from lib.overload.loads import Agents
+from lib.load.workloads.client import Client
+from lib.load.workloads.senders import Agents, measure
 from lib.simulated_gpu import validity
 from lib.simulated_gpu.model import WORDS
 from lib.simulated_gpu.profiles import PROFILES
@@ -165,5 +164,5 @@ class Profiles(unittest.TestCase):
         models = {name: PROFILES.get(name, PROFILES["moe"]).model for name in URLS}
         players = {name: (agents, Client([ports[name]], model=models[name])) for name in URLS}
         for name, figures in asyncio.run(measure(players, 30)).items():
-            self.assertEqual(figures.failures, (), name)
+            self.assertEqual(figures.errors, {}, name)
             self.assertGreater(figures.per_s, 0, name)

@@ -13,10 +13,9 @@ from harness.case import SHORT, Case, Group, expect
 from harness.client import metric
 from harness.engines import MODEL, Setup, sglang, vllm
 from harness.fleet import Fleet, as_workers, mesh
-from lib.overload.client import Client
-from lib.overload.figures import Figures, measure
-from lib.overload.loads import Agents, Writer
-from lib.overload.report import first_token, longest
+from lib.load.figures import Figures
+from lib.load.workloads.client import Client
+from lib.load.workloads.senders import Agents, Writer, measure
 
 # Admission pays only if pauses are much shorter than the time in which the engine computes its whole cache. An idle
 # machine needs about 3.5 s for this one.
@@ -44,15 +43,12 @@ def play(fleet: Fleet, options: list[str], seed: int, target_s: float | None = N
         expect(told == CACHE_TOKENS, f"the engine has {told} tokens of KV memory")
         client = Client([router.port for router in routers], model=MODEL, target_s=target_s)
         figures = asyncio.run(measure({"turns": (AGENTS, client)}, SECONDS, seed))["turns"]
-    expect(not figures.failures, f"{len(figures.failures)} requests failed with {options}: {figures.failures[:1]}")
+    expect(not figures.failed, f"{figures.failed} requests failed with {options}: {figures.errors}")
     return figures
 
 
 def describe(figures: Figures) -> str:
-    return (
-        f"{figures.per_s:.1f} turns/s, {figures.cached_share:.2f} cached, "
-        f"first token {first_token(figures)} s, longest {longest(figures)} s"
-    )
+    return f"{figures.per_s:.1f} turns/s, {figures.cached_share:.2f} cached, {figures.waits}"
 
 
 def admission_keeps_histories_cached(fleet: Fleet) -> str:
@@ -60,8 +56,8 @@ def admission_keeps_histories_cached(fleet: Fleet) -> str:
     without = play(fleet, ["--admission", "off"], seed=1)
     admitted = play(fleet, [], seed=2)
     said = f"{AGENTS.users} agents; with admission {describe(admitted)}; without {describe(without)}"
-    expect(without.per_s > 0 and without.cached_share < 0.5, f"the agents did not overload the cache: {said}")
-    expect(admitted.cached_share > without.cached_share + 0.25, said)
+    expect(without.per_s > 0 and (without.cached_share or 0) < 0.5, f"the agents did not overload the cache: {said}")
+    expect((admitted.cached_share or 0) > (without.cached_share or 0) + 0.25, said)
     return said
 
 
@@ -72,14 +68,14 @@ def target_is_met_with_cached_histories(fleet: Fleet) -> str:
     paced = play(fleet, ["--ttft-target-secs", str(target_s)], seed=4, target_s=target_s)
     within = paced.within_share or 0
     said = f"{within:.3f} within {target_s} s: {describe(paced)}; without admission {describe(without)}"
-    expect(within >= 0.95 and paced.cached_share > without.cached_share + 0.15, said)
+    expect(within >= 0.95 and (paced.cached_share or 0) > (without.cached_share or 0) + 0.15, said)
     return said
 
 
 def requests_for_a_pair_wait_at_the_node(fleet: Fleet) -> str:
     (router,) = fleet.routers
     figures = asyncio.run(measure({"turns": (AGENTS, Client([router.port], model=MODEL))}, SECONDS))["turns"]
-    expect(not figures.failures, f"{len(figures.failures)} requests failed: {figures.failures[:1]}")
+    expect(not figures.failed, f"{figures.failed} requests failed: {figures.errors}")
     at_node_s = metric(router.admin_port, "gv_queue_wait_seconds_sum")
     in_engines_s = sum(metric(engine.port, "vllm:request_queue_time_seconds_sum") for engine in fleet.engines)
     said = f"requests waited {at_node_s:.0f} s at the node and {in_engines_s:.0f} s in engines; {describe(figures)}"

@@ -18,10 +18,9 @@ from harness.case import SHORT, Case, Group, expect
 from harness.engines import MODEL, Engine, Setup, vllm_trained
 from harness.fleet import READY_S, Fleet, as_workers, mesh
 from launcher.process import wait_for
-from lib.overload.client import Client
-from lib.overload.figures import WARM_UP_SHARE, Figures, measure
-from lib.overload.loads import Agents, Writer
-from lib.overload.report import longest, median
+from lib.load.figures import Figures
+from lib.load.workloads.client import Client
+from lib.load.workloads.senders import WARM_UP_SHARE, Agents, Writer, measure
 
 SMALL = ("--num-gpu-blocks-override", "176", "--max-model-len", "2048")
 FULL_SECONDS = 360
@@ -84,7 +83,7 @@ class Span:
         return (
             f"{self.turns} turns in {self.cpu_s:.0f} s of CPU, "
             f"{self.per_cpu_minute:.1f} a minute of CPU, {cached_share:.2f} cached, "
-            f"median wait {median(self.figures)} s"
+            f"{self.figures.waits}"
         )
 
 
@@ -96,7 +95,7 @@ async def play(engine: Engine, agents: Client, seconds: float, seed: int) -> tup
     warm = await asyncio.to_thread(Reading.of, engine)
     await playing
     last = Reading.of(engine)
-    whole, late = (Span(Figures.of(agents.exchanges, start.at, last.at), start, last) for start in (first, warm))
+    whole, late = (Span(Figures.of(agents.requests, start.at, last.at), start, last) for start in (first, warm))
     return whole, late
 
 
@@ -108,10 +107,9 @@ def run_side(fleet: Fleet, side: str, seconds: float, tells_cached: bool) -> Spa
     with mesh(fleet.setup, as_workers(fleet.engines) + options) as routers:
         agents = Client([routers[0].port], model=MODEL, forbids_early_end=True)
         whole, late = asyncio.run(play(engine, agents, seconds, seed))
-    print(f"      admission {side}, {seconds:g} s: {whole}, longest {longest(whole.figures)} s")
+    print(f"      admission {side}, {seconds:g} s: {whole}")
     print(f"        without the first third: {late}", flush=True)
-    failures = whole.figures.failures
-    expect(not failures, f"{len(failures)} requests failed with admission {side}: {failures[:1]}")
+    expect(not whole.figures.failed, f"requests failed with admission {side}: {whole.figures.errors}")
     expect(tells_cached or whole.figures.cached_share == 0, "the engine's answers tell cached tokens")
     return whole
 

@@ -20,10 +20,9 @@ from harness.engines import MODEL, Engine, Setup, vllm, vllm_hybrid, vllm_store
 from harness.fleet import Fleet, as_workers, mesh
 from launcher.cluster import start_engines
 from launcher.process import Processes
-from lib.overload.client import Client
-from lib.overload.figures import Figures, measure
-from lib.overload.loads import Agents, Writer
-from lib.overload.report import first_token
+from lib.load.figures import Figures
+from lib.load.workloads.client import Client
+from lib.load.workloads.senders import Agents, Writer, measure
 
 SECONDS = 75
 NO_CACHED_TOKENS = "--no-enable-prompt-tokens-details"
@@ -55,7 +54,7 @@ def hit_share(engine: Engine, counter: str) -> float:
 def play(fleet: Fleet, agents: Agents) -> Figures:
     sender = Client([router.port for router in fleet.routers], model=MODEL)
     figures = asyncio.run(measure({"turns": (agents, sender)}, SECONDS))["turns"]
-    expect(not figures.failures, f"{len(figures.failures)} requests failed: {figures.failures[:1]}")
+    expect(not figures.failed, f"{figures.failed} requests failed: {figures.errors}")
     expect(figures.cached_share == 0, "the engine's responses report cached tokens")
     return figures
 
@@ -66,7 +65,7 @@ def expect_no_restriction(fleet: Fleet, figures: Figures, least_trust: float, mo
     workers = [router.workers()[0] for router in fleet.routers]
     held = sum(client.metric(router.admin_port, "gv_queue_holds_total", reason="memory") for router in fleet.routers)
     said = (
-        f"{figures.per_s:.1f} turns/s, first token {first_token(figures)} s, {held:.0f} waited for memory, "
+        f"{figures.per_s:.1f} turns/s, {figures.waits}, {held:.0f} waited for memory, "
         f"estimated at {workers[0]['trust']:.2f} of its report"
     )
     expect(held == 0, said)

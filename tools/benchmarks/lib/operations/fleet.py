@@ -12,8 +12,7 @@ from launcher.cluster import MESH_FLAGS, Node, start_node, worker_flags
 from launcher.loopback import fetch, free_port, url_of
 from launcher.process import Processes
 
-from ..overload.contenders import start_mocks
-from ..overload.on_mocks import ENGINES
+from ..load.fleets.fleet import start_mocks
 from ..run import BIN, BenchmarkError, output_of
 
 CLONE_NEWUSER, CLONE_NEWNET = 0x10000000, 0x40000000
@@ -61,11 +60,11 @@ class Fleet:
     def _start_engines(self, group: Processes, is_pd: bool) -> list[str]:
         """Returns the flags that give them to a node."""
         if not is_pd:
-            self.engines = start_mocks(group, ENGINES)
+            self.engines = start_mocks(group)
             return worker_flags(self.engines)
         self.engines, flags = [], ["--pd-disaggregation", "--pd-protocol", "vllm"]
         for role in ("prefill", "decode"):
-            for port in start_mocks(group, f"{ENGINES} --role {role} --pd-protocol vllm --bootstrap-port 0"):
+            for port in start_mocks(group, "--role", role, "--pd-protocol", "vllm", "--bootstrap-port", 0):
                 self.engines.append(port)
                 flags += [f"--{role}", url_of(port)]
         return flags

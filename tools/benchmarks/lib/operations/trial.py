@@ -8,11 +8,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from ..overload.client import Client
-from ..overload.contenders import ENGINE_COUNT
-from ..overload.loads import Agents
-from ..overload.on_mocks import ENGINE_TOKENS
-from ..overload.points import keep_logs
+from ..load.fleets.fleet import MOCK_SCALE
+from ..load.runner import keep_logs
+from ..load.workloads.client import Client
+from ..load.workloads.senders import Agents
 from ..run import ask, processes
 from .events import EVENTS
 from .fleet import Fleet
@@ -58,9 +57,9 @@ class _Trial(Client):
         return time.monotonic() - self._event_at
 
     async def chat(self, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes | None:
-        self.ports, number = self._fleet.ports(), len(self.exchanges)
+        self.ports, number = self._fleet.ports(), len(self.requests)
         text = await super().chat(messages, output_tokens, session)
-        exchange, sent = self.exchanges[number], self._sent_tokens.get(session, 0)
+        exchange, sent = self.requests[number], self._sent_tokens.get(session, 0)
         self._sent_tokens[session] = max(sent, exchange.prompt_tokens)
         if self._now() >= 0 and exchange.failure:
             self._record.failures.append(exchange.failure)
@@ -100,7 +99,7 @@ class _Trial(Client):
         self._record.over_at = self._now()
 
     async def play(self, load: float) -> Record:
-        agents = Agents(Agents(0).users_at(load, ENGINE_COUNT, ENGINE_TOKENS))
+        agents = Agents(Agents(0).users_at(load, MOCK_SCALE.engines, MOCK_SCALE.kv_tokens))
         jobs = (agents.play(self, str(self._plan.seed)), self._watch(), self._disturb())
         tasks = [asyncio.create_task(job) for job in jobs]  # asyncio.run() cancels them
         while (due_at := self._now() + TICK_S) < self._plan.seconds:

@@ -13,9 +13,9 @@ from urllib.parse import urlsplit
 
 from launcher.loopback import fetch
 
-from ..overload.client import Client
-from ..overload.figures import Figures
-from ..overload.loads import Agents
+from ..load.figures import Figures
+from ..load.workloads.client import Client
+from ..load.workloads.senders import Agents
 from . import validity
 from .profiles import PROFILES
 from .validity import Validity
@@ -30,11 +30,11 @@ async def play_round(name: str, client: Client, engines: list[str]) -> None:
     await asyncio.sleep(SETTLING_S)
     before, began_at = await asyncio.to_thread(validity.read, engines), time.monotonic()
     await asyncio.sleep(COUNTED_S)
-    figures = Figures.of(client.exchanges, began_at, time.monotonic())
+    figures = Figures.of(client.requests, began_at, time.monotonic())
     gpus = Validity.between(before, await asyncio.to_thread(validity.read, engines))
     print(
         f"{name:12}{figures.per_s * 60:10.0f}{gpus.output_tokens_per_s:17.0f}{figures.cached_share:16.0%}"
-        f"{figures.first_p50_s:13.1f}{figures.first_p99_s:13.1f}{len(figures.failures):8}",
+        f"{figures.first_p50_s:13.1f}{figures.first_p99_s:13.1f}{figures.failed:8}",
         flush=True,
     )
     if not gpus.is_valid:

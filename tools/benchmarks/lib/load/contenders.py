@@ -1,0 +1,191 @@
+"""The routers under test, each with the settings that its documentation recommends.
+
+A rival is a function that starts it, and a row in RIVALS. Each function returns when requests can be sent.
+"""
+
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+from launcher.cluster import Node, start_cluster
+from launcher.loopback import fetch, free_port, responds, url_of
+from launcher.process import Processes
+
+from .. import load_tool_setup
+from ..routers import ROUTERS
+from ..run import BenchmarkError
+from .fleets.engines import Engines
+from .site import Site
+from .workloads.client import DYNAMO_SESSION, SMG_SESSION
+
+DEFAULT, OFF, ROUND_ROBIN = "grapevine", "off", "round-robin"
+COMPARED = (DEFAULT, ROUND_ROBIN, "smg", "dynamo")  # on public workloads; a chart has its colours in this order
+# The title and the flags of each kind of Grapevine. Two more kinds are named by a value, as TARGET and WEIGHTS show.
+OURS = {
+    DEFAULT: ("Grapevine", ""),
+    OFF: ("Grapevine, `--admission off`", "--admission off"),
+    "dp-aware": ("Grapevine, `--dp-aware`", "--dp-aware"),
+    ROUND_ROBIN: ("round robin", "--policy round_robin --admission off"),
+}
+TARGET = re.compile(r"(?=.*[1-9])[0-9]+(\.[0-9]+)?[sx]")  # for the TTFT: 30s, or 2x for twice the TTFT p99 of `off`
+WEIGHTS = re.compile(r"([1-9]):([1-9])")  # of the tenants a and b
+RELEASE = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+")
+RELEASES = Path("build/releases")
+OPERATOR_KEY = "key-of-the-benchmark"  # to read the views, which need a key where tenants have one
+
+TUNED = "tuned"  # stands for the flags that win a rival's search
+SMG = load_tool_setup.Package("smg", ROUTERS[0].version, ">=3.11,<3.14", "0.2 GB")
+SMG_MESH_HOST, SMG_MESH_DELAY_S = "127.0.0.2", 0.025  # see slow_link.py
+# With these flags, the clients name their sessions.
+SMG_BY_SESSION = "--policy manual --assignment-mode min_group"
+DYNAMO_BY_SESSION = "--router-session-affinity-ttl-secs 600"
+# A search seeks throughput. These flags bound the tail instead.
+THUNDERAGENT_BOUNDED = "--resume-timeout-seconds 60"
+
+
+@dataclass(frozen=True, order=True)
+class Contender:
+    name: str  # Behind one of OURS, an @ may name a release or a folder of binaries.
+    routers: int = 1
+    tuning: str = ""  # the flags of a rival, beyond its defaults
+
+    @property
+    def kind(self) -> str:
+        if self.tuning == THUNDERAGENT_BOUNDED:
+            return "ThunderAgent, 60 s timeout"
+        name, _, source = self.name.partition("@")
+        title = OURS[name][0] if name in OURS else RIVALS[name][0] if name in RIVALS else name
+        return ("tuned " if self.tuning else "") + title + (f" of {source}" if source else "")
+
+    @property
+    def title(self) -> str:
+        return self.kind if self.routers == 1 else f"{self.kind}, {self.routers} routers"
+
+    @property
+    def is_relative(self) -> bool:
+        """Its target depends on the result of `off`."""
+        return bool(TARGET.fullmatch(self.name)) and self.name.endswith("x")
+
+    @property
+    def program(self) -> Path | None:
+        """Another grapevine than the one under test."""
+        source = self.name.partition("@")[2]
+        return (
+            (RELEASES / source / "bin" if RELEASE.fullmatch(source) else Path(source)) / "grapevine" if source else None
+        )
+
+
+@dataclass(frozen=True)
+class Start:
+    """What a contender is started with."""
+
+    contender: Contender
+    site: Site
+    group: Processes
+    engines: Engines
+    flags: list[str]  # for Grapevine
+
+
+@dataclass(frozen=True)
+class Routers:
+    urls: list[str]
+    nodes: list[Node] = field(default_factory=list)  # those of Grapevine
+    counters: Engines | None = None  # the servers that count cached tokens, unless the engines do
+    session_header: str = ""  # Only routers that need it are told the sessions.
+    ends_sessions: bool = False
+
+
+def start_grapevine(start: Start) -> Routers:
+    """One mesh. The nodes of round robin know nothing of each other instead, and pass each request on at once."""
+    contender, urls = start.contender, start.engines.urls
+    kind = contender.name.partition("@")[0]
+    flags = [*start.flags, *(shlex.split(OURS[kind][1]) if kind in OURS else [])]
+    if weights := WEIGHTS.fullmatch(kind):
+        flags += ["--tenant-weight", f"a={weights[1]}", f"b={weights[2]}"]
+    start.group.environment |= start.engines.node_variables
+    nodes = []
+    for count in [1] * contender.routers if kind == ROUND_ROBIN else [contender.routers]:
+        mesh = start_cluster(start.group, count, *flags, "--worker-urls", *urls, binary=contender.program)
+        for node in mesh:
+            node.wait_until_ready()
+            node.program.wait_until(partial(_knows_all, node, count, urls))
+        nodes += mesh
+    return Routers([url_of(node.port) for node in nodes], nodes)
+
+
+def _knows_all(node: Node, node_count: int, urls: list[str]) -> bool:
+    """With --dp-aware, an engine becomes a worker for each of its ranks."""
+    workers = node.view("workers", OPERATOR_KEY)
+    is_joined = sum(each["status"] == "alive" for each in node.view("nodes", OPERATOR_KEY)) == node_count
+    return is_joined and len(workers) >= len(urls) and all(each["status"] == "ready" for each in workers)
+
+
+def start_smg(start: Start) -> Routers:
+    """Its HTTP path matches text, so it needs no tokenizer."""
+    group, engines, count, tuning = start.group, start.engines, start.contender.routers, start.contender.tuning
+    server = start.site.server(load_tool_setup.install(SMG), ["smg.cli", "smg.launch_router"], {})
+    ports, mesh_ports = ([free_port() for _ in range(count)] for _ in range(2))
+    if count > 1:
+        link = (Path(__file__).with_name("slow_link.py"), SMG_MESH_HOST, "127.0.0.1", SMG_MESH_DELAY_S, *mesh_ports)
+        group.start(sys.executable, "-P", *link, name="slow-link").wait_for_output("ready")
+    for port, mesh_port in zip(ports, mesh_ports, strict=True):
+        flags = f"""launch --policy cache_aware --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
+            --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()} --disable-tokenizer-autoload"""
+        flags += " --sse-keepalive-secs 0"  # SGLang's tool fails a request whose stream has a comment.
+        if count > 1:
+            flags += f" --enable-mesh --mesh-server-name n{port} --mesh-host 127.0.0.1 --mesh-port {mesh_port}"
+            flags += f" --mesh-advertise-host {SMG_MESH_HOST}"
+            flags += f" --mesh-peer-urls {SMG_MESH_HOST}:{mesh_ports[0]}" if port != ports[0] else ""
+        key = [f"--api-key={engines.api_key}"] if engines.api_key else []
+        words = [*flags.split(), *tuning.split(), *key, "--worker-urls", *engines.urls]
+        router = server.start_in(group, "smg", ["-c", "from smg.cli import main; main()", *words], {})
+
+        def knows_all(port: int = port) -> bool:
+            healthy = f'"healthy_workers":{len(engines.urls)}'
+            return responds(port, "/readiness") and healthy in fetch(port, "/readiness")
+
+        router.wait_until(knows_all)
+    return Routers(list(map(url_of, ports)), session_header=SMG_SESSION if SMG_BY_SESSION in tuning else "")
+
+
+def start_dynamo(start: Start) -> Routers:
+    assert start.engines.dynamo
+    tuning = start.contender.tuning
+    urls = list(map(url_of, start.engines.dynamo.start_kv_router(start.contender.routers, tuning)))
+    return Routers(urls, counters=Engines(urls), session_header=DYNAMO_SESSION if DYNAMO_BY_SESSION in tuning else "")
+
+
+def start_thunderagent(start: Start) -> Routers:
+    assert start.engines.dynamo
+    urls = list(map(url_of, start.engines.dynamo.start_thunderagent(start.contender.tuning)))
+    return Routers(urls, session_header=DYNAMO_SESSION, ends_sessions=True)
+
+
+RIVALS: dict[str, tuple[str, Callable[[Start], Routers]]] = {
+    "smg": ("SMG", start_smg),
+    "dynamo": ("Dynamo KV router", start_dynamo),
+    "thunderagent": ("ThunderAgent", start_thunderagent),
+}
+OF_DYNAMO = ("dynamo", "thunderagent")  # They take no URLs, and start Dynamo's mockers themselves.
+
+
+def install(contender: Contender) -> None:
+    source = contender.name.partition("@")[2]
+    if contender.name == "smg":
+        load_tool_setup.install(SMG)
+    elif (program := contender.program) and not program.exists():
+        if not RELEASE.fullmatch(source):
+            raise BenchmarkError(f"there is no {program}. Name a release such as 0.6.0, or a folder of binaries.")
+        # That script removes the links to all releases that it is not given.
+        versions = {source, *(each.name for each in RELEASES.glob("*"))}
+        subprocess.run(["tools/build-releases", *versions], check=True, stdout=sys.stderr)
+
+
+def start_routers(start: Start) -> Routers:
+    name = start.contender.name
+    return RIVALS[name][1](start) if name in RIVALS else start_grapevine(start)

@@ -1,0 +1,1 @@
+"""The engines behind the routers. fleet.py says what each kind provides."""

@@ -1,0 +1,1 @@
+"""Tables, charts and verdicts from records. Nothing here measures."""

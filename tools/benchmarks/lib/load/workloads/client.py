@@ -1,0 +1,107 @@
+"""Streamed chat requests at little cost: an answer is searched for its first token, and read only at its end."""
+
+import asyncio
+import json
+import random
+import re
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from ..figures import Request
+
+MODEL = "mock-model"
+DYNAMO_SESSION, SMG_SESSION = "x-dynamo-session-id", "x-smg-routing-key"
+CONTENT = re.compile(rb'"content": ?"((?:[^"\\]|\\.)+)"')
+
+
+def message(role: str, content: bytes) -> bytes:
+    """`content` is escaped for JSON already."""
+    return b'{"role":"%b","content":"%b"}' % (role.encode(), content)
+
+
+class _Receiver(asyncio.Protocol):
+    def __init__(self, request: Request) -> None:
+        self.request = request
+        self.received = bytearray()
+        self.closed = asyncio.Event()
+
+    def data_received(self, data: bytes) -> None:
+        self.received += data
+        if self.request.first_at is None and CONTENT.search(self.received):
+            self.request.first_at = time.monotonic()
+
+    def connection_lost(self, _: Exception | None) -> None:
+        self.closed.set()
+
+
+def _without_chunks(body: bytes) -> bytes:
+    pieces, at = [], 0
+    while (end := body.find(b"\r\n", at)) > at:
+        size = int(body[at:end], 16)
+        pieces.append(body[end + 2 : end + 2 + size])
+        at = end + size + 4
+    return b"".join(pieces)
+
+
+def _read_answer(request: Request, received: bytes) -> bytes:
+    """Note the usage or the failure. Returns the text, still escaped."""
+    head, _, body = received.partition(b"\r\n\r\n")
+    if b"chunked" in head.lower():
+        body = _without_chunks(body)
+    counted = [line for line in body.splitlines() if line.startswith(b"data:") and b'"prompt_tokens"' in line]
+    if not head.startswith(b"HTTP/1.1 200") or not counted or b"[DONE]" not in body or request.first_at is None:
+        request.failure = f"{head[9:12].decode() or 'no answer'}: {body[-300:]!r}"
+        return b""
+    usage = json.loads(counted[-1].removeprefix(b"data:"))["usage"]
+    request.prompt_tokens, request.output_tokens = usage["prompt_tokens"], usage["completion_tokens"]
+    request.cached_tokens = (usage.get("prompt_tokens_details") or {}).get("cached_tokens") or 0
+    return b"".join(CONTENT.findall(body))
+
+
+@dataclass
+class Client:
+    """Sends each request to one of `ports` at random, over a new connection, and keeps a record of it."""
+
+    ports: Sequence[int]
+    headers: tuple[str, ...] = ()
+    model: str = MODEL
+    session_header: str = ""  # names the session of each turn
+    ends_sessions: bool = False
+    forbids_early_end: bool = False  # for a trained model, which would stop before the limit
+    target_s: float | None = None  # the TTFT that its requests are judged by; it is not sent
+    requests: list[Request] = field(default_factory=list, init=False)  # with moments of time.monotonic()
+
+    async def chat(self, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes | None:
+        """Returns the text of the answer, escaped for JSON; None after a failure."""
+        request = Request(time.monotonic())
+        self.requests.append(request)
+        headers = [f"{self.session_header}: {session}"] if session and self.session_header else []
+        try:
+            text = _read_answer(request, await self._post(request, messages, output_tokens, headers))
+        except (OSError, ValueError) as error:
+            text, request.failure = b"", repr(error)
+        request.ended_at = time.monotonic()
+        return None if request.failure else text
+
+    async def end_session(self, session: str) -> None:
+        """ThunderAgent keeps a session's place until this request, which reaches no engine."""
+        if self.ends_sessions:
+            headers = [f"{DYNAMO_SESSION}: {session}", "x-dynamo-session-final: true"]
+            await self._post(Request(time.monotonic()), [message("user", b"end")], 1, headers)
+
+    async def _post(self, request: Request, messages: Sequence[bytes], tokens: int, headers: list[str]) -> bytes:
+        options = b'"max_tokens":%d,"stream":true,"stream_options":{"include_usage":true}' % tokens
+        options += b',"min_tokens":%d' % tokens if self.forbids_early_end else b""
+        body = b'{"model":"%b",%b,"messages":[%b]}' % (self.model.encode(), options, b",".join(messages))
+        lines = ["POST /v1/chat/completions HTTP/1.1", "host: 127.0.0.1", "connection: close"]
+        lines += ["content-type: application/json", f"content-length: {len(body)}", *self.headers, *headers]
+        transport, receiver = await asyncio.get_running_loop().create_connection(
+            lambda: _Receiver(request), "127.0.0.1", random.choice(self.ports)
+        )
+        try:
+            transport.write("\r\n".join([*lines, "", ""]).encode() + body)
+            await receiver.closed.wait()
+        finally:
+            transport.abort()
+        return bytes(receiver.received)

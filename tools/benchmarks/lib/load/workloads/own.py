@@ -1,0 +1,97 @@
+"""The workloads that our own clients send for a fixed time. Their load is a number of agents."""
+
+import asyncio
+import random
+import time
+from dataclasses import replace
+from urllib.parse import urlsplit
+
+from ...run import BenchmarkError
+from ..contenders import OPERATOR_KEY
+from ..figures import quantile
+from ..point import Point, Setting
+from ..store import Record
+from .client import Client
+from .senders import WARM_UP_SHARE, WORDS, Agents, Chats, Players, Writer, measure
+from .workload import Stage, Timing, Workload
+
+TICK_S = 0.1
+START_S = 8  # for the routers
+
+
+def writer_of(fresh_seed: int | None) -> Writer:
+    """Words in another order change every text, also the system prompt, and leave all other draws as they are."""
+    return Writer(WORDS if fresh_seed is None else random.Random(fresh_seed).sample(WORDS, len(WORDS)))
+
+
+class Crowd(Workload):
+    """Agents, and perhaps short chats beside them."""
+
+    unit = "agents"
+    node_flags: tuple[str, ...] = ("--threads", "1")
+
+    def __init__(self, name: str, agents: Agents, chats: Chats | None = None) -> None:
+        """A point's load replaces the number of `agents`."""
+        self.name, self.agents, self.chats = name, agents, chats
+
+    @property
+    def shape(self) -> str:
+        return f"{self.agents} {self.chats or ''}".strip()
+
+    def timing(self, point: Point, setting: Setting) -> Timing:
+        return Timing(setting.seconds, 0, START_S + setting.seconds)
+
+    def players(self, stage: Stage, client: Client, writer: Writer) -> Players:
+        """`client` is a pattern, which itself sends nothing."""
+        routers, agents = stage.routers, replace(self.agents, users=round(stage.point.load), writer=writer)
+        told = replace(client, session_header=routers.session_header, ends_sessions=routers.ends_sessions)
+        chats = {"chats": (replace(self.chats, writer=writer), replace(client))} if self.chats else {}
+        return {"turns": (agents, told), **chats}
+
+    async def _play(self, stage: Stage, players: Players) -> Record:
+        async def end_warm_up() -> None:
+            await asyncio.sleep(stage.setting.seconds * WARM_UP_SHARE)
+            await asyncio.to_thread(stage.on_warm)
+
+        lateness_s = []
+        both = asyncio.gather(measure(players, stage.setting.seconds, stage.point.seed), end_warm_up())
+        while not both.done():
+            if stage.site.stopping.is_set():
+                both.add_done_callback(lambda done: done.exception())  # It is cancelled, which asyncio would log.
+                raise BenchmarkError("the clients were stopped")
+            due_at = time.monotonic() + TICK_S
+            await asyncio.sleep(TICK_S)
+            lateness_s.append(time.monotonic() - due_at)
+        return Record(stage.point, stage.setting, both.result()[0], lateness_p99_s=quantile(lateness_s, 0.99))
+
+    def play(self, stage: Stage) -> Record:
+        ports = [urlsplit(url).port or 0 for url in stage.routers.urls]
+        client = Client(ports, model=stage.engines.model, target_s=stage.target_s)
+        return asyncio.run(self._play(stage, self.players(stage, client, writer_of(stage.fresh_seed))))
+
+
+class Tenants(Crowd):
+    """Two tenants flood the engines through two nodes, while interactive requests come through a third.
+
+    Each alone would fill them. b has twice the agents, and without fair shares it gets more.
+    """
+
+    node_flags = (
+        *Crowd.node_flags,
+        *("--tenant-api-keys", "a:key-of-tenant-a", "b:key-of-tenant-b", "--tenant-max-class", "b=interactive"),
+        *("--control-plane-api-keys", f"bench:bench:user:{OPERATOR_KEY}"),
+    )
+
+    def players(self, stage: Stage, client: Client, writer: Writer) -> Players:
+        def of(tenant: str, node: int, *headers: str) -> Client:
+            key = f"authorization: Bearer key-of-tenant-{tenant}"
+            return replace(client, ports=[client.ports[node]], headers=(key, *headers))
+
+        assert self.chats
+        users = round(stage.point.load / 3)
+        return {
+            "a": (replace(self.agents, users=users, writer=writer), of("a", 0)),
+            "b": (replace(self.agents, users=2 * users, writer=writer), of("b", 1)),
+            # A third tenant would go first by its share alone, whatever its class.
+            "interactive": (replace(self.chats, writer=writer), of("b", 2, "x-smg-priority: interactive")),
+        }
