@@ -95,6 +95,13 @@ class Plans(unittest.TestCase):
         self.assertEqual(list(PLAN.ready(records, [second])), others)
         self.assertEqual(PLAN.covered(records), [first])
 
+    def test_beside_a_point_on_kept_engines_only_another_load_starts(self) -> None:
+        running = schedule.Schedule(mock.Mock(), Store(), PLAN)
+        for wanted in (PLAN.points[0], PLAN.points[4]):
+            self.assertEqual(running._next(), wanted)
+            running._running[mock.Mock()] = wanted
+        self.assertIsNone(running._next())
+
     def test_two_workloads_of_one_name_are_refused(self) -> None:
         other = replace(SUITE.loads["dense-15"], workload=own.Crowd("h100-agents", h100.LONG))
         self.assertRaisesRegex(BenchmarkError, "rename", Choice(SUITE, [other], CONTENDERS, range(1)).plan, 240)
@@ -170,7 +177,7 @@ class KeptFleets(InFolder):
 
     def test_an_invalid_run_is_named_and_stays_missing_until_it_is_valid(self) -> None:
         self.spoiled = {("off", 2)}
-        self.assertRaisesRegex(BenchmarkError, "1 points are missing.*admission off.*seed 2", self.h100)
+        self.assertRaisesRegex(BenchmarkError, "missing points: 1,.*admission off.*seed 2", self.h100)
         self.assertIn("not stored, and stays missing: NOT VALID", self.printed.getvalue())
         self.assertEqual((len(self.stages), len(Store(self.file).records)), (4, 3))
         self.spoiled = set()

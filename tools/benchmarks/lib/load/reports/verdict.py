@@ -102,6 +102,8 @@ def findings(comparisons: dict[str, Comparison]) -> Iterator[tuple[str, str]]:
 
 def caveats(comparisons: dict[str, Comparison]) -> Iterator[str]:
     results = [result for each in comparisons.values() for cell in each.cells.values() for result in cell]
+    if any(each.validity for each in results):
+        yield "The engines are real, and their GPUs are simulated."
     if limited := sum(bool(each.limited_by) for each in results):
         yield (
             f"This machine or the load tool ran out of CPU time in {limited} of {len(results)} measurements, "

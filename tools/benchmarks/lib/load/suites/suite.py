@@ -132,4 +132,4 @@ def measure(plan: Plan, store: Store, again: bool = False, logs: Path | None = N
 def check_complete(missing: Iterable[Point]) -> None:
     if points := list(missing):
         first = f"{points[0].contender.title} at {points[0].load:g} agents with the seed {points[0].seed}"
-        raise BenchmarkError(f"{len(points)} points are missing, such as {first}. With --keep, a run adds only those.")
+        raise BenchmarkError(f"missing points: {len(points)}, such as {first}. With --keep, a run adds only those.")
