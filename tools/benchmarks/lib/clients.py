@@ -38,11 +38,9 @@ def random_text(source: random.Random, tokens: int) -> str:
     return source.randbytes(2 * tokens).hex()
 
 
-def token_counts(node: Proxy, prompt: str, output_tokens: int = 1) -> tuple[int, int]:
+def token_counts(node: Proxy, prompt: str) -> tuple[int, int]:
     """Stream a chat completion. Returns its cached tokens and all its prompt tokens."""
-    body = chat(
-        prompt, model="mock-model", max_tokens=output_tokens, stream=True, stream_options={"include_usage": True}
-    )
+    body = chat(prompt, model="mock-model", max_tokens=1, stream=True, stream_options={"include_usage": True})
     usage = json.loads(Connection(node.port).call("POST", CHAT_PATH, body).split(b"data: ")[-2])["usage"]
     return (usage.get("prompt_tokens_details") or {}).get("cached_tokens", 0), usage["prompt_tokens"]
 

@@ -118,11 +118,11 @@ class Setup:
         node.wait_until_ready()
         return Proxy(node.program, node.port)
 
-    def cluster(self, count: int, *flags: object, program: Path = GRAPEVINE, key: str = "") -> list[Proxy]:
-        """Nodes in one mesh that know each other and all engines. `key` may read their views."""
+    def cluster(self, count: int, *flags: object, program: Path = GRAPEVINE) -> list[Proxy]:
+        """Nodes in one mesh that know each other and all engines."""
         nodes = start_cluster(self.group, count, *flags, *worker_flags(self.engines), binary=program, cores=self.cores)
         for node in nodes:
-            node.wait_until_knows(count, len(self.engines), key)
+            node.wait_until_knows(count, len(self.engines))
         return [Proxy(node.program, node.port) for node in nodes]
 
     def haproxy(self, is_bare: bool = False) -> Proxy:
