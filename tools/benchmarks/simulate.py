@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
 
-from lib import admission as admission_loads
 from lib.driver import Driver, check_names
 from lib.lab import REPLAY, Json, simulate
 from lib.run import BenchmarkError, output_of
@@ -119,27 +118,6 @@ def workloads(
                     rows.append((name, level, load, policy, *cells, broken if which == "with" else ""))
     heads = ("workload", "of saturation", "load", "policy", "turns/min", "TTFT p50, s", "TTFT p99, s", "breaks")
     print_table(heads, rows)
-
-
-@DRIVER.part(tables=("patience",), flags=SHORT_AGENTS)
-def admission(
-    traces: Path | None = None,
-    tables: tuple[str, ...] = tuple(admission_loads.TABLES),
-    seeds: int = 1,
-    jobs: int = 1,
-    flags: str = "",
-) -> None:
-    """Throughput and maximum TTFT of the agent trace with and without admission control. All tables take some 200 long
-    runs, so give it --jobs. It plays the sessions that were not used for tuning, unless --flags='--half tune'."""
-    check_names("--tables", tables, list(admission_loads.TABLES))
-    (words,) = choose({"agents": AGENT_TRACE}, (), traces, flags).values()
-    pool = ThreadPoolExecutor(jobs)
-    try:
-        lab = admission_loads.Laboratory(pool, [*words], seeds)
-        for name in tables:
-            admission_loads.report(lab, name)
-    finally:
-        pool.shutdown(cancel_futures=True)
 
 
 def report_causes(loads: dict[str, list[str]], jobs: int) -> None:
