@@ -1,1 +1,1 @@
-"""Real vLLM on simulated GPUs; see README.md."""
+"""Real vLLM and SGLang on simulated GPUs; see README.md."""

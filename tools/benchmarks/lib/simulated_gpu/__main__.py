@@ -1,10 +1,11 @@
-"""Starts real vLLM servers on simulated H100s, and tells whether the CPU kept up with them. tools/h100 runs this."""
+"""Starts real engines on simulated H100s, and tells whether the CPU kept up with them. tools/h100 runs this."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
 import gc
+import importlib
 import multiprocessing
 import os
 import re
@@ -19,7 +20,7 @@ from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import NoReturn
 
-from launcher.loopback import free_port
+from launcher.loopback import free_port, responds, url_of
 from launcher.process import NotReadyError, wait_for
 
 from . import validity
@@ -33,6 +34,9 @@ START_S = 600
 ENVIRONMENT = {
     "VLLM_TARGET_DEVICE": "cpu",
     "VLLM_HOST_IP": "127.0.0.1",
+    "SGLANG_USE_CPU_ENGINE": "1",
+    "SGLANG_HOST_IP": "127.0.0.1",
+    "SGLANG_NCCL_SO_PATH": os.devnull,  # its ranks would use the NCCL that comes with torch
     "GLOO_SOCKET_IFNAME": "lo",
     "VLLM_WORKER_MULTIPROC_METHOD": "fork",
     "VLLM_NO_USAGE_STATS": "1",
@@ -45,9 +49,13 @@ ENVIRONMENT = {
 
 @dataclass
 class Engine:
-    url: str
+    port: int
     log: Path
     process: BaseProcess
+
+    @property
+    def url(self) -> str:
+        return url_of(self.port)
 
     def check_alive(self) -> None:
         if not self.process.is_alive():
@@ -56,9 +64,7 @@ class Engine:
 
     def is_ready(self) -> bool:
         self.check_alive()
-        with contextlib.suppress(OSError):
-            return bool(validity.read([self.url]))
-        return False
+        return responds(self.port, validity.PATH) and responds(self.port, "/health")  # SGLang warms up first
 
     def kill(self) -> None:
         with contextlib.suppress(ProcessLookupError):
@@ -69,18 +75,22 @@ class Engine:
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tools/h100", usage="see tools/h100 --help", add_help=False)
     parser.add_argument("profiles", nargs="+", choices=PROFILES, metavar="PROFILE")
+    parser.add_argument("--engine", choices=("vllm", "sglang"), default="vllm")
     parser.add_argument("--cache", type=Path)
     parser.add_argument("--port", type=int, default=0)
     parser.add_argument("--run")
     parser.add_argument("--check", action="store_true")  # only these arguments
     words = sys.argv[1:]
     end = words.index("--") if "--" in words else len(words)
-    return parser.parse_args(words[:end], argparse.Namespace(flags=words[end + 1 :]))
+    options = parser.parse_args(words[:end], argparse.Namespace(flags=words[end + 1 :]))
+    if options.engine == "sglang" and "hybrid" in options.profiles:
+        parser.error("SGLang has no profile hybrid here; use dense, moe or ranks, or --engine vllm")
+    return options
 
 
-def start_engine(name: str, folder: Path, port: int, flags: list[str]) -> Engine:
-    from . import server  # only now, since vLLM reads the environment while it is imported
-
+def start_engine(kind: str, name: str, folder: Path, port: int, flags: list[str]) -> Engine:
+    # Only now, since an engine reads the environment while it is imported.
+    server = importlib.import_module(f".{kind}_server", __package__)
     log = folder / f"{port}.log"
 
     def run() -> None:
@@ -93,7 +103,7 @@ def start_engine(name: str, folder: Path, port: int, flags: list[str]) -> Engine
     gc.freeze()  # or the collector would copy the pages of all imports into each process
     process = multiprocessing.get_context("fork").Process(target=run)
     process.start()
-    return Engine(f"http://127.0.0.1:{port}", log, process)
+    return Engine(port, log, process)
 
 
 def run_command(command: str, urls: list[str], tokenizer: Path) -> int:
@@ -130,9 +140,8 @@ def main() -> int:
         for name in set(options.profiles):
             write_model(folder / name, PROFILES[name], tokenizer)
         for number, name in enumerate(options.profiles):
-            engines.append(
-                start_engine(name, folder, options.port + number if options.port else free_port(), options.flags)
-            )
+            port = options.port + number if options.port else free_port()
+            engines.append(start_engine(options.engine, name, folder, port, options.flags))
         for name, engine in zip(options.profiles, engines, strict=True):
             wait_for(f"the start of the engine at {engine.url}; see {engine.log}", engine.is_ready, START_S, 0.5)
             print(

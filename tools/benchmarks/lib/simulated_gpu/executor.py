@@ -14,12 +14,9 @@ from vllm.v1.outputs import LogprobsLists, ModelRunnerOutput
 
 from .host_tier import HostTier
 from .layers import describe_layers
-from .model import END_ID, FIRST_WORD_ID, WORDS
+from .model import FIRST_WORD_ID, UNLIMITED_RESPONSE_TOKENS, token_at
 from .profiles import Batch
 from .timeline import Board, Timeline
-
-UNLIMITED_RESPONSE_TOKENS = 200  # the length of a response whose request has no limit
-WORD_STRIDE = 7919  # a prime, with which the words repeat only when all were said
 
 
 @dataclass(slots=True)
@@ -27,10 +24,6 @@ class Request:
     prefill_length: int  # of its prompt, and after a preemption also of its output so far
     end_position: int | None  # of the token with which it ends by itself
     logprob_count: int | None
-
-    def token_at(self, position: int) -> int:
-        """A word depends only on its position, so that another engine continues a response in the same way."""
-        return END_ID if position == self.end_position else FIRST_WORD_ID + position * WORD_STRIDE % len(WORDS)
 
 
 class Step(Future[Any]):
@@ -107,7 +100,7 @@ class SimulatedGpu(Executor):  # type: ignore[misc]
         for name, count in plan.num_scheduled_tokens.items():
             request, position = self.requests[name], computed[name] + count
             batch.add(count, computed[name], request.prefill_length)
-            sampled.append([request.token_at(position)] if position >= request.prefill_length else [])
+            sampled.append([token_at(position, request.end_position)] if position >= request.prefill_length else [])
             if request.logprob_count is not None:
                 logprob_count = max(logprob_count, request.logprob_count)
         output = ModelRunnerOutput(req_ids=list(plan.num_scheduled_tokens), sampled_token_ids=sampled)

@@ -21,12 +21,19 @@ WORDS = ["".join(letters) for letters in itertools.product(string.ascii_lowercas
 FIRST_WORD_ID = len(SPECIAL_TOKENS)
 TRAINED_TOKENS = 16384
 CONTEXT_TOKENS = 262144
+UNLIMITED_RESPONSE_TOKENS = 200  # the length of a response whose request has no limit
+WORD_STRIDE = 7919  # a prime, with which the words repeat only when all were said
 
 TEMPLATE = """\
 {%- if tools %}<|im_start|>tools\n{{ tools | tojson }}<|im_end|>\n{% endif %}
 {%- for message in messages %}<|im_start|>{{ message.role }}\n{{ message.content or '' }}
 {%- if message.tool_calls %}{{ message.tool_calls | tojson }}{% endif %}<|im_end|>\n{% endfor %}
 {%- if add_generation_prompt %}<|im_start|>assistant\n{% endif %}"""
+
+
+def token_at(position: int, end_position: int | None) -> int:
+    """A word depends only on its position, so that another engine continues a response in the same way."""
+    return END_ID if position == end_position else FIRST_WORD_ID + position * WORD_STRIDE % len(WORDS)
 
 
 def make_tokenizer() -> str:

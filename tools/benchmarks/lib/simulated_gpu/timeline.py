@@ -16,7 +16,7 @@ from .profiles import Batch, Profile
 # A shared machine delays processes for far longer than a real engine's host does. A step that only continues
 # requests would have been the same in time, so it may begin up to so long before it is posted.
 CATCH_UP_S = 0.25
-KEPT_STEPS = 8  # vLLM has at most two steps under way, so no rank is that far ahead of another
+KEPT_STEPS = 8  # an engine has at most two steps under way, so no rank is that far ahead of another
 POLL_S = 0.001
 
 
