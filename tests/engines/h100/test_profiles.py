@@ -107,7 +107,7 @@ class EitherEngine(unittest.TestCase):
         raise NotImplementedError
 
     def cache_tokens(self, name: str) -> int:
-        """Of one rank, as the engine states it."""
+        """Of all ranks, as the engine states it."""
         raise NotImplementedError
 
     def assert_near(self, what: str, value: float, due: float, share: float) -> None:
@@ -153,7 +153,8 @@ class EitherEngine(unittest.TestCase):
 
     def test_the_engine_states_the_cache_of_its_profile(self) -> None:
         for name, tokens in CACHE_TOKENS.items():
-            self.assertEqual(self.cache_tokens(name) // 16 * 16, tokens, name)  # vLLM has whole blocks
+            of_rank = self.cache_tokens(name) // PROFILES[name].ranks
+            self.assertEqual(of_rank // 16 * 16, tokens, name)  # vLLM has whole blocks
 
     def test_a_prompt_stays_cached_until_others_have_filled_the_cache(self) -> None:
         prompt = words(4001)
@@ -181,8 +182,8 @@ class EitherEngine(unittest.TestCase):
             node.wait_until_knows(1, 3)
             node.program.wait_until(lambda: all(worker["capacity_tokens"] for worker in node.workers()))
             found = {worker["url"]: (worker["runtime_type"], worker["capacity_tokens"]) for worker in node.workers()}
-            for name, ranks in (("plain", 1), ("dense", 1), ("ranks", 8)):
-                self.assertEqual(found[URLS[name]], (self.kind, ranks * self.cache_tokens(name)), name)
+            for name in ("plain", "dense", "ranks"):
+                self.assertEqual(found[URLS[name]], (self.kind, self.cache_tokens(name)), name)
             body = {"model": PROFILES["moe"].model, "prompt": "a", "max_tokens": 3}
             self.assertEqual(json.loads(fetch(node.port, "/v1/completions", body))["usage"]["completion_tokens"], 3)
 
@@ -278,7 +279,8 @@ class Sglang(EitherEngine):
         return int(ask(name, "/get_server_info")["page_size"])
 
     def cache_tokens(self, name: str) -> int:
-        return int(ask(name, "/get_server_info")["max_total_num_tokens"])
+        stated = ask(name, "/get_server_info")
+        return int(stated["max_total_num_tokens"] * stated["attn_dp_size"])
 
     def test_the_scheduler_has_its_defaults_for_an_h100(self) -> None:
         due = {
@@ -302,11 +304,16 @@ class Sglang(EitherEngine):
         for kind in ("token", "top", "token_ids"):
             self.assertEqual([len(found[f"{side}_{kind}_logprobs"]) for side in ("input", "output")], [9000, 3])
 
-    def test_a_profile_that_it_lacks_is_refused(self) -> None:
-        command = [str(ROOT / "tools/h100"), "--engine", "sglang", "dense", "hybrid"]
-        result = subprocess.run(command, capture_output=True, text=True, check=False)
-        self.assertEqual(result.returncode, 2)
-        self.assertIn("no profile hybrid", result.stderr)
+    def test_what_is_not_simulated_is_refused(self) -> None:
+        for more, code, message in (
+            ("hybrid", 2, "no profile hybrid"),
+            ("-- --enable-hierarchical-cache", 1, "host tier"),
+        ):
+            command = [str(ROOT / "tools/h100"), "--engine", "sglang", "--run", "true", "dense", *more.split()]
+            with tempfile.TemporaryDirectory() as logs:
+                result = subprocess.run(command, capture_output=True, text=True, env=os.environ | {"TMPDIR": logs})
+            self.assertEqual(result.returncode, code)
+            self.assertIn(message, result.stderr)
 
 
 del EitherEngine  # or unittest would run it, too

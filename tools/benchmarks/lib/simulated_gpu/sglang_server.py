@@ -61,4 +61,7 @@ def serve(profile: Profile, model: Path, port: int, flags: list[str]) -> None:
         own += ["--dist-init-addr", f"127.0.0.1:{free_port(7)}"]
         # A request waits until all ranks are awake, and each would sleep for a second.
         IdleSleeper.maybe_sleep = lambda sleeper: sleeper.poller.poll(IDLE_POLL_MS)
-    run_server(prepare_server_args(own + flags))
+    arguments = prepare_server_args(own + flags)
+    if arguments.enable_hierarchical_cache:
+        raise ValueError("SGLang's host tier is not simulated, and would take real memory; use vLLM's")
+    run_server(arguments)
