@@ -5,7 +5,7 @@ import { startEngine } from './cluster.js';
 
 const KINDS = {
   vllm: [['--dp-size', '3'], { 'vllm:num_requests_waiting': 'gauge 3', 'vllm:cache_config_info': 'gauge 3', 'vllm:prefix_cache_hits_total': 'counter 3' }],
-  sglang: [['--dp-size', '2'], { 'sglang:num_queue_reqs': 'gauge 2', 'sglang:num_retracted_requests_total': 'counter 1' }],
+  sglang: [['--dp-size', '2'], { 'sglang:num_queue_reqs': 'gauge 2', 'sglang:num_retracted_requests_total': 'counter 2' }],
   llamacpp: [['--metrics'], { 'llamacpp:requests_deferred': 'gauge 1' }],
 };
 

@@ -57,6 +57,16 @@ test('ranks have a cache each, and take turns unless a request names one', async
   assert.equal((await get('/metrics')).match(/kv_cache_size_tokens="32000"/g).length, 2);
 });
 
+test("a rank evicts only its own prefixes, and --engine has vLLM's size on its GPUs", async (t) => {
+  const { hits } = await start(t, '--profile', 'ranks', '--capacity-tokens', '8000', DETAILS);
+  const at = (rank, ...letters) => hits(letters.map((each) => text(each, 2408)), { 'x-data-parallel-rank': rank });
+  assert.deepEqual(await at('0', 'a'), [0]);
+  assert.deepEqual(await at('1', 'b', 'c', 'd', 'b'), [0, 0, 0, 0]);
+  assert.deepEqual(await at('0', 'a'), [2400]);
+  const { get } = await start(t, '--engine', 'ranks');
+  assert.equal((await get('/metrics')).match(/kv_cache_size_tokens="369168"/g).length, 8);
+});
+
 test('events of several tokens have the same text in every API', async (t) => {
   const flags = ['--output-tokens', '25', '--speed', '5', '--profile'];
   const [single, several] = [await start(t, ...flags, 'dense'), await start(t, ...flags, 'multi-token')];

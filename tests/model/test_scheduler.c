@@ -392,6 +392,86 @@ static void many_iterations_at_once_equal_single_ones(void)
     GV_ASSERT_THAT(preemptions, >, 1000);
 }
 
+/* ---- arrivals, ranks and GPUs ---- */
+
+static void requests_share_a_tokenizer_and_show_in_no_load_until_they_arrive(void)
+{
+    struct sched sched;
+    struct sched_limits limits = limits_of(4, 1000, 1000);
+    limits.tokenize_us_per_token = 1000;
+    sched_init(&sched, limits, &no_cache, NULL);
+    struct sched_request late = request_of(10, 1), second = request_of(50, 1);
+    struct sched_request gone = request_of(10, 1);
+    late.delay_us = 500000;
+    sched_submit(&sched, &late, 0);
+    sched_submit(&sched, &second, 0);
+    sched_submit(&sched, &gone, 0);
+    sched_remove(&sched, &gone, 59999);
+    struct sched_load load = sched_load(&sched, 59999);
+    CU_ASSERT_EQUAL(load.running + load.waiting, 0);
+    CU_ASSERT_EQUAL(sched_balance_score(&sched, 59999), 2 * SCHED_REQUEST_SCORE);
+    CU_ASSERT_EQUAL(sched_due(&sched), 60000);
+    sched_advance(&sched, 1000000);
+    CU_ASSERT_EQUAL(second.first_at_us, 60000 + 16000);
+    CU_ASSERT_EQUAL(late.first_at_us, 510000 + 12000);
+    CU_ASSERT_EQUAL(gone.made_tokens, 0);
+    sched_deinit(&sched);
+}
+
+static void ranks_have_their_own_memory_and_wait_for_the_slowest(void)
+{
+    struct sched ranks[3];
+    struct sched_request stream = request_of(10, 4), prompt = request_of(900, 1);
+    struct sched_request beside = request_of(900, 1), behind = request_of(900, 1);
+    for (int i = 0; i < 3; i++) {
+        sched_init(&ranks[i], limits_of(4, 2000, 1000), &no_cache, NULL);
+    }
+    sched_join(&ranks[0], &ranks[1]);
+    sched_join(&ranks[0], &ranks[2]);
+    sched_submit(&ranks[1], &stream, 0);
+    sched_submit(&ranks[0], &prompt, 15000);
+    sched_submit(&ranks[2], &beside, 15000);
+    sched_submit(&ranks[2], &behind, 15000);
+    sched_advance(&ranks[1], 1000000);
+    CU_ASSERT_EQUAL(prompt.first_at_us, 12000 + 11000 + 101000);
+    CU_ASSERT_EQUAL(beside.first_at_us, prompt.first_at_us);
+    CU_ASSERT_EQUAL(behind.first_at_us, prompt.first_at_us + 101000);
+    CU_ASSERT_EQUAL(stream.last_at_us, behind.first_at_us);
+    for (int i = 0; i < 3; i++) {
+        sched_deinit(&ranks[i]);
+    }
+}
+
+/* The times are those that a client of `tools/h100 moe` has measured. */
+static void a_prompt_takes_as_long_as_at_real_vllm_on_the_same_gpus(void)
+{
+    static const double rows[][2] = {
+        {30011, 0.667}, {60011, 1.889}, {120011, 6.09}, {200011, 15.365}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct sched sched;
+        struct sched_request request = request_of((uint64_t)rows[i][0], 1);
+        sched_init(&sched, sched_limits_of(gpus_find("moe")), &no_cache, NULL);
+        sched_submit(&sched, &request, 0);
+        sched_advance(&sched, 100000000);
+        CU_ASSERT_DOUBLE_EQUAL((double)request.first_at_us / 1e6 / rows[i][1], 1, 0.03);
+        sched_deinit(&sched);
+    }
+}
+
+static void on_gpus_a_request_misses_the_iteration_that_is_planned_already(void)
+{
+    for (uint32_t stream_tokens = 1; stream_tokens <= 5; stream_tokens += 4) {
+        struct sched sched;
+        struct sched_request stream = request_of(1, stream_tokens), late = request_of(1, 1);
+        sched_init(&sched, sched_limits_of(gpus_find("dense")), &no_cache, NULL);
+        sched_submit(&sched, &stream, 0);
+        sched_submit(&sched, &late, 1000);
+        sched_advance(&sched, 1000000);
+        CU_ASSERT_DOUBLE_EQUAL((double)late.first_at_us / 12530, stream_tokens > 1 ? 3 : 2, 0.02);
+        sched_deinit(&sched);
+    }
+}
+
 GV_SUITE("model/scheduler", GV_CASE(after_the_prefill_each_iteration_makes_one_token),
          GV_CASE(beyond_max_running_requests_wait_in_order),
          GV_CASE(a_full_batch_slows_every_stream),
@@ -401,4 +481,8 @@ GV_SUITE("model/scheduler", GV_CASE(after_the_prefill_each_iteration_makes_one_t
          GV_CASE(sixteen_requests_in_memory_for_seven_end_as_in_vllm),
          GV_CASE(a_request_larger_than_all_memory_runs_alone),
          GV_CASE(without_durations_all_tokens_exist_at_once),
-         GV_CASE(many_iterations_at_once_equal_single_ones))
+         GV_CASE(many_iterations_at_once_equal_single_ones),
+         GV_CASE(requests_share_a_tokenizer_and_show_in_no_load_until_they_arrive),
+         GV_CASE(ranks_have_their_own_memory_and_wait_for_the_slowest),
+         GV_CASE(a_prompt_takes_as_long_as_at_real_vllm_on_the_same_gpus),
+         GV_CASE(on_gpus_a_request_misses_the_iteration_that_is_planned_already))

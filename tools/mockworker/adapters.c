@@ -28,12 +28,12 @@ static uint32_t number_of_listed(const char *model)
 
 bool adapters_is_router(const struct mock_worker *worker)
 {
-    return worker_is(worker, MOCK_LLAMACPP) && worker->engine.sched.limits.adapter_slots > 0;
+    return worker_is(worker, MOCK_LLAMACPP) && worker->ranks->sched.limits.adapter_slots > 0;
 }
 
 static bool is_loaded(const struct mock_worker *worker, const char *model)
 {
-    const struct sched *sched = &worker->engine.sched;
+    const struct sched *sched = &worker->ranks->sched;
     bool is_found = sched->limits.adapter_slots == 0;
     for (uint32_t slot = 0; slot < sched->limits.adapter_slots; slot++) {
         is_found |= sched->adapters[slot] == number_of_listed(model);
@@ -52,7 +52,9 @@ void adapters_reset(struct mock_worker *worker)
         (void)snprintf(name, sizeof name, "lora-%u", i);
         json_object_set_new(worker->adapters, name, json_string(name));
     }
-    memset(worker->engine.sched.adapters, 0, sizeof worker->engine.sched.adapters);
+    for (struct sched *rank = &worker->ranks->sched; rank != NULL; rank = rank->next) {
+        memset(rank->adapters, 0, sizeof rank->adapters);
+    }
 }
 
 static const char *text_of(const struct job *job, const char *member)
@@ -115,7 +117,7 @@ bool adapters_refuse(struct job *job)
 uint32_t adapters_needed_by(const struct job *job)
 {
     const struct mock_worker *worker = job->worker;
-    if (worker->engine.sched.limits.adapter_slots == 0) {
+    if (worker->ranks->sched.limits.adapter_slots == 0) {
         return 0;
     }
     if (worker_is(worker, MOCK_OLLAMA) || adapters_is_router(worker)) {
@@ -134,7 +136,7 @@ static bool has_requests(const struct sched *sched, uint32_t adapter)
     for (struct gv_list *at = sched->queue.next; at != &sched->queue; at = at->next) {
         has_any |= GV_CONTAINER(at, struct sched_request, link)->adapter == adapter;
     }
-    return has_any;
+    return has_any || (sched->next != NULL && has_requests(sched->next, adapter));
 }
 
 static enum gv_err write_label(const struct mock_worker *worker, const char *label,
@@ -145,7 +147,7 @@ static enum gv_err write_label(const struct mock_worker *worker, const char *lab
     json_t *path;
     json_object_foreach(worker->adapters, name, path)
     {
-        if (err == GV_OK && has_requests(&worker->engine.sched, number_of(name))) {
+        if (err == GV_OK && has_requests(&worker->ranks->sched, number_of(name))) {
             err = gv_buf_append_format(out, "%s%s", separator, name);
             separator = ",";
         }
@@ -156,7 +158,7 @@ static enum gv_err write_label(const struct mock_worker *worker, const char *lab
 /* vLLM has no sample before its first step. Both labels list all adapters that have requests. */
 enum gv_err adapters_write_gauge(const struct mock_worker *worker, struct gv_buf *out)
 {
-    uint32_t slots = worker->engine.sched.limits.adapter_slots;
+    uint32_t slots = worker->ranks->sched.limits.adapter_slots;
     if (slots == 0 || !worker_is(worker, MOCK_VLLM) || worker->stats.requests == 0) {
         return GV_OK;
     }

@@ -216,7 +216,6 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
     uint64_t tokens = reported_tokens(options);
     uint32_t block_tokens = options->engine.block_tokens;
     char labels[96] = "";
-    tokens /= options->profile.rank_count > 0 ? options->dp_size : 1;
     uint64_t blocks = tokens / block_tokens;
     uint64_t block_count = blocks * options->dp_size;
     if (options->engine.checkpoint_blocks > 0) {
@@ -265,12 +264,12 @@ static void reply_metrics(struct conn *conn)
     for (uint32_t i = 0; i < rank_count && err == GV_OK; i++) {
         err = write_gauges(worker, i, &out);
     }
-    if (err == GV_OK && rank_count > 0) {
+    for (uint32_t i = 0; i < rank_count && err == GV_OK; i++) {
         bool vllm = options->kind == MOCK_VLLM;
-        err = gv_buf_append_format(&out, "%s_total{%s=\"0\",model_name=\"%s\"} %llu\n",
+        err = gv_buf_append_format(&out, "%s_total{%s=\"%u\",model_name=\"%s\"} %llu\n",
                                    vllm ? "vllm:num_preemptions" : "sglang:num_retracted_requests",
-                                   vllm ? "engine" : "dp_rank", options->models[0],
-                                   (unsigned long long)worker->engine.sched.preemption_count);
+                                   vllm ? "engine" : "dp_rank", (unsigned)i, options->models[0],
+                                   (unsigned long long)worker->ranks[i].sched.preemption_count);
     }
     for (uint32_t i = 0; i < rank_count && err == GV_OK && options->kind == MOCK_VLLM; i++) {
         err = write_cache_config(options, i, &out);
@@ -311,7 +310,7 @@ static void reply_health(struct conn *conn)
 
 static void flush_cache(struct conn *conn)
 {
-    engine_flush(&conn->worker->engine);
+    worker_flush(conn->worker);
     kv_events_clear(conn->worker->kv_events);
     conn_reply(conn, 200, "text/plain; charset=utf-8", gv_slice_text("Cache flushed.\n"));
 }

@@ -24,7 +24,8 @@ static bool is_held(const struct conn *conn)
 
 void canary_reply(struct conn *conn)
 {
-    const struct sched *sched = &conn->worker->engine.sched;
+    const struct sched *sched =
+        &conn->worker->ranks[conn->rank % conn->worker->mock->options.dp_size].sched;
     bool must_wait = conn->worker->is_frozen || conn->worker->is_paused || is_held(conn) ||
                      sched->waiting_count > 0;
     for (uint32_t i = 0; i < sched->running_count; i++) {

@@ -131,8 +131,12 @@ static json_t *stats_of(const struct mock_worker *worker)
         json_array_append_new(faults, json_string(kinds[worker->faults[i].kind]));
     }
     json_t *ranks = json_array();
+    uint64_t held_tokens = 0, preemptions = 0, adapter_loads = 0;
     for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
         json_array_append_new(ranks, json_integer((json_int_t)stats->rank_requests[i]));
+        held_tokens += engine_cached_tokens(&worker->ranks[i]);
+        preemptions += worker->ranks[i].sched.preemption_count;
+        adapter_loads += worker->ranks[i].sched.adapter_load_count;
     }
     json_t *json = json_pack(
         "{s:s,s:i,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:o,s:o,s:o}",
@@ -143,12 +147,10 @@ static json_t *stats_of(const struct mock_worker *worker)
         (json_int_t)stats->prompt_tokens, "cached_tokens", (json_int_t)stats->cached_tokens,
         "output_tokens", (json_int_t)stats->output_tokens, "health_requests",
         (json_int_t)stats->health_requests, "connections", (json_int_t)stats->connections,
-        "cache_tokens_held", (json_int_t)engine_cached_tokens(&worker->engine), "preemptions",
-        (json_int_t)worker->engine.sched.preemption_count, "aborts", (json_int_t)stats->aborts,
-        "stored_requests", (json_int_t)stats->stored_requests, "rank_requests", ranks, "faults",
-        faults, "last_request", last);
-    json_object_set_new(json, "adapter_loads",
-                        json_integer((json_int_t)worker->engine.sched.adapter_load_count));
+        "cache_tokens_held", (json_int_t)held_tokens, "preemptions", (json_int_t)preemptions,
+        "aborts", (json_int_t)stats->aborts, "stored_requests", (json_int_t)stats->stored_requests,
+        "rank_requests", ranks, "faults", faults, "last_request", last);
+    json_object_set_new(json, "adapter_loads", json_integer((json_int_t)adapter_loads));
     json_object_set_new(json, "adapter_requests",
                         json_integer((json_int_t)stats->adapter_requests));
     json_object_set_new(json, "hangs", json_integer((json_int_t)stats->hangs));
@@ -283,7 +285,7 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
     } else if (gv_slice_is(path, "/_mock/speed")) {
         set_speed(conn, worker);
     } else if (gv_slice_is(path, "/_mock/store")) {
-        set_store(conn, worker->engine.shared);
+        set_store(conn, worker->ranks->shared);
     } else if (gv_slice_is(path, "/_mock/hold")) {
         set_hold(conn, worker);
     } else if (gv_slice_is(path, "/_mock/kill")) {

@@ -334,14 +334,6 @@ enum gv_err engine_job_init(const struct engine *engine, struct engine_job *job,
     return GV_OK; /* the list links are zero, so the job may still be moved */
 }
 
-void engine_job_set_rank(struct engine_job *job, uint32_t rank)
-{
-    for (uint32_t i = 0; i < job->block_count; i++) {
-        job->blocks[i] ^= (uint64_t)rank << 32;
-    }
-    job->store_key ^= (uint64_t)rank << 32; /* all ranks share the store */
-}
-
 void engine_job_deinit(struct engine_job *job)
 {
     GV_ASSERT(job->request.state == SCHED_NEW);

@@ -1,5 +1,6 @@
 /*
- * engine.h - a simulated engine for real prompts: the scheduler (scheduler.h) with a prefix cache.
+ * engine.h - a simulated engine for real prompts, or one of its data-parallel ranks: the scheduler
+ * (scheduler.h) with a prefix cache.
  *
  * Prompts and answers are divided into blocks of tokens. A block is identified by the hash of all
  * text up to its end, so equal hashes mean equal prefixes. Blocks of running requests stay in
@@ -92,9 +93,6 @@ uint64_t engine_cached_tokens(const struct engine *engine);
 GV_MUST_USE enum gv_err engine_job_init(const struct engine *engine, struct engine_job *job,
                                         struct gv_slice text, size_t prompt_bytes,
                                         uint32_t output_tokens);
-
-/** Let a job that is not submitted share blocks only with the jobs of the same rank. */
-void engine_job_set_rank(struct engine_job *job, uint32_t rank);
 
 /** Free the hashes. The job is not submitted. */
 void engine_job_deinit(struct engine_job *job);

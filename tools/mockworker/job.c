@@ -15,7 +15,7 @@ static void release(struct job *job)
 {
     struct mock_worker *worker = job->worker;
     lookups_keep(job);
-    engine_remove(&worker->engine, &job->work, gv_clock_us());
+    engine_remove(job_engine(job), &job->work, gv_clock_us());
     ledger_end(job);
     engine_job_deinit(&job->work);
     room_release_all(job);
@@ -147,8 +147,8 @@ static enum gv_err init_work(struct job *job, const struct gv_prompt *prompt)
         err = answer_as_history(job, tokens, &mock->prompt);
     }
     err = err != GV_OK ? err
-                       : engine_job_init(&job->worker->engine, &job->work,
-                                         gv_buf_slice(&mock->prompt), prompt_bytes, tokens);
+                       : engine_job_init(job_engine(job), &job->work, gv_buf_slice(&mock->prompt),
+                                         prompt_bytes, tokens);
     job->work.request.prompt_tokens += tokens_of_others(job, prompt);
     return err;
 }
@@ -255,7 +255,7 @@ static enum gv_err read_request(struct job *job)
 
 static void fail(struct job *job, uint16_t status)
 {
-    engine_remove(&job->worker->engine, &job->work, gv_clock_us());
+    engine_remove(job_engine(job), &job->work, gv_clock_us());
     reply_close(job);
     refusal_send(job, status);
     release(job);
@@ -270,7 +270,7 @@ static void submit(struct job *job)
         worker_set_speed(job->worker, 0);
     }
     pull_prefix(job);
-    engine_submit(&job->worker->engine, &job->work, gv_clock_us());
+    engine_submit(job_engine(job), &job->work, gv_clock_us());
     worker_wake(job->worker);
 }
 
@@ -290,7 +290,7 @@ static bool start_with_transfer_params(struct job *job)
         json_int_t cached = json_integer_value(json_object_get(params, "cached_tokens"));
         job->work.request.cached_tokens = cached > 0 ? (uint64_t)cached : 0;
         job->is_prefilled = true;
-        engine_submit_prefilled(&job->worker->engine, &job->work, job->work.request.cached_tokens,
+        engine_submit_prefilled(job_engine(job), &job->work, job->work.request.cached_tokens,
                                 gv_clock_us());
         worker_wake(job->worker);
     } else {
@@ -333,20 +333,26 @@ static bool start_work(struct job *job)
     return true;
 }
 
-static uint32_t choose_rank(const struct job *job)
+/* vLLM goes by the load, and SGLang takes turns. */
+static uint32_t choose_rank(struct mock_worker *worker)
 {
-    struct mock_worker *worker = job->worker;
-    uint32_t requests[MOCK_RANKS_MAX] = {0};
+    uint32_t scores[MOCK_RANKS_MAX] = {0}, count = worker->mock->options.dp_size;
+    if (!worker_is(worker, MOCK_VLLM)) {
+        return profile_choose_rank(scores, count, &worker->rank_turn);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        scores[i] = sched_balance_score(&worker->ranks[i].sched, gv_clock_us());
+    }
     GV_LIST_EACH(&worker->jobs, at, following)
     {
         const struct job *other = GV_CONTAINER(at, struct job, link);
-        requests[other->rank] += other != job;
+        scores[other->rank] += other->is_held ? SCHED_REQUEST_SCORE : 0;
     }
-    return profile_choose_rank(requests, worker->mock->options.dp_size, &worker->rank_turn);
+    return profile_choose_rank(scores, count, &worker->rank_turn);
 }
 
 /* The data-parallel rank that the request names. If there is none or it is out of range, the
- * profile `ranks` chooses one, and other engines take the first. */
+ * engine chooses one. */
 static void read_rank(struct job *job)
 {
     static const char *const names[] = {"data_parallel_rank", "routed_dp_rank"};
@@ -358,11 +364,7 @@ static void read_rank(struct job *job)
         job->names_rank = job->names_rank || json_is_integer(value);
     }
     bool known = rank >= 0 && rank < (json_int_t)job->worker->mock->options.dp_size;
-    job->rank = known ? (uint32_t)rank : 0;
-    if (job->worker->mock->options.profile.rank_count > 0) {
-        job->rank = known ? job->rank : choose_rank(job);
-        engine_job_set_rank(&job->work, job->rank);
-    }
+    job->rank = known ? (uint32_t)rank : choose_rank(job->worker);
     job->worker->stats.rank_requests[job->rank] += 1;
 }
 
@@ -427,7 +429,7 @@ void job_on_room(struct job *job, struct room *room, bool ok, uint64_t cached_to
     if (job->rooms_open == 0 && !job->failed && !job->is_aborted) {
         job->deadline_us = ENGINE_NEVER;
         job->is_prefilled = true;
-        engine_submit_prefilled(&job->worker->engine, &job->work, job->work.request.cached_tokens,
+        engine_submit_prefilled(job_engine(job), &job->work, job->work.request.cached_tokens,
                                 gv_clock_us());
     }
     worker_wake(job->worker);
@@ -485,7 +487,7 @@ static uint64_t keep_alive_at_us(const struct job *job)
 /* The tokens that exist, without those that wait for others to fill their event. */
 static uint32_t ready_tokens(const struct job *job, uint64_t now_us)
 {
-    uint32_t made = engine_tokens(&job->worker->engine, &job->work, now_us);
+    uint32_t made = engine_tokens(job_engine(job), &job->work, now_us);
     bool is_whole = made == 0 || made == job->work.request.output_tokens;
     return is_whole ? made : made - (made - 1) % job->worker->mock->options.event_tokens;
 }
@@ -538,7 +540,7 @@ void job_run_all(struct mock_worker *worker, uint64_t now_us)
     }
 }
 
-static uint64_t due_of(const struct mock_worker *worker, const struct job *job, uint64_t now_us)
+static uint64_t due_of(const struct job *job, uint64_t now_us)
 {
     uint32_t made = ready_tokens(job, now_us);
     if (made == 0 || job->rooms_open > 0) {
@@ -547,17 +549,17 @@ static uint64_t due_of(const struct mock_worker *worker, const struct job *job, 
     if (made == job->work.request.output_tokens || (job->stream && made > job->sent_tokens)) {
         return 0; /* new tokens since job_run_all() */
     }
-    return job->stream ? engine_next_token_at_us(&worker->engine, &job->work, now_us)
+    return job->stream ? engine_next_token_at_us(job_engine(job), &job->work, now_us)
                        : ENGINE_NEVER;
 }
 
 uint64_t job_due_at_us(const struct mock_worker *worker, uint64_t now_us)
 {
-    uint64_t due_at_us = engine_due(&worker->engine);
+    uint64_t due_at_us = engine_due(worker->ranks);
     GV_LIST_EACH(&worker->jobs, at, following)
     {
         const struct job *job = GV_CONTAINER(at, struct job, link);
-        uint64_t at_us = due_of(worker, job, now_us);
+        uint64_t at_us = due_of(job, now_us);
         at_us = keep_alive_at_us(job) < at_us ? keep_alive_at_us(job) : at_us;
         due_at_us = at_us < due_at_us ? at_us : due_at_us;
     }
@@ -570,14 +572,15 @@ void job_stop_all(struct mock_worker *worker)
     uint64_t now_us = gv_clock_us();
     GV_LIST_EACH(&worker->jobs, at, following)
     {
-        engine_remove(&worker->engine, &GV_CONTAINER(at, struct job, link)->work, now_us);
+        struct job *job = GV_CONTAINER(at, struct job, link);
+        engine_remove(job_engine(job), &job->work, now_us);
     }
 }
 
 void job_abort_by_id(struct mock_worker *worker, const char *rid)
 {
     uint64_t now_us = gv_clock_us();
-    engine_advance(&worker->engine, now_us);
+    worker_advance(worker, now_us);
     GV_LIST_EACH(&worker->jobs, at, following)
     {
         struct job *job = GV_CONTAINER(at, struct job, link);
@@ -585,8 +588,8 @@ void job_abort_by_id(struct mock_worker *worker, const char *rid)
             continue;
         }
         uint32_t made =
-            job->stream ? job->sent_tokens : engine_tokens(&worker->engine, &job->work, now_us);
-        engine_remove(&worker->engine, &job->work, now_us);
+            job->stream ? job->sent_tokens : engine_tokens(job_engine(job), &job->work, now_us);
+        engine_remove(job_engine(job), &job->work, now_us);
         job->work.request.made_tokens = made;
         job->work.request.output_tokens = made;
         job->is_aborted = true;

@@ -47,6 +47,11 @@ struct job {
     char error[512];     /* with this text */
 };
 
+static inline struct engine *job_engine(const struct job *job)
+{
+    return &job->worker->ranks[job->rank];
+}
+
 #define PUT(out, ...) GV_ASSERT(gv_buf_append_format((out), __VA_ARGS__) == GV_OK)
 #define ULL(value)    ((unsigned long long)(value))
 

@@ -55,7 +55,7 @@ void kinds_reply_slots(struct conn *conn)
     }
     struct mock_worker *worker = conn->worker;
     worker->used_at_us = gv_clock_us();
-    uint32_t running = sched_load(&worker->engine.sched, gv_clock_us()).running;
+    uint32_t running = sched_load(&worker->ranks->sched, gv_clock_us()).running;
     json_t *slots = json_array();
     for (uint32_t i = 0; i < worker->mock->options.max_running; i++) {
         json_array_append_new(slots,
@@ -75,7 +75,7 @@ void kinds_reply_slot_metrics(struct conn *conn)
         return;
     }
     worker->used_at_us = gv_clock_us();
-    struct sched_load load = sched_load(&worker->engine.sched, worker->used_at_us);
+    struct sched_load load = sched_load(&worker->ranks->sched, worker->used_at_us);
     char text[96];
     (void)snprintf(text, sizeof text,
                    "llamacpp:requests_processing %u\nllamacpp:requests_deferred %u\n", load.running,

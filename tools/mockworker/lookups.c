@@ -2,7 +2,7 @@
  * lookups.c - the load and the counters of tokens that vLLM and SGLang report.
  *
  * A worker keeps the sums of the jobs that it has released, and adds those under way when it is
- * asked. So the scheduler needs to know nothing of ranks or counters.
+ * asked. So the scheduler needs to know nothing of counters.
  */
 #include "job.h"
 
@@ -10,7 +10,7 @@ static void add(struct mock_lookups *sums, const struct job *job)
 {
     const struct sched_request *request = &job->work.request;
     const struct mock_options *options = &job->worker->mock->options;
-    if (request->state == SCHED_NEW && !request->is_admitted) {
+    if (request->state <= SCHED_ARRIVING && !request->is_admitted) {
         return; /* it was refused, or has not reached the scheduler yet */
     }
     if (options->dp_size == 1 || job->names_rank) {
@@ -23,7 +23,7 @@ static void add(struct mock_lookups *sums, const struct job *job)
     uint64_t cached = request->cached_tokens;
     uint64_t loaded = request->loaded_tokens < cached ? request->loaded_tokens : cached;
     sums->queried_tokens += request->prompt_tokens;
-    sums->generated_tokens += engine_tokens(&job->worker->engine, &job->work, gv_clock_us());
+    sums->generated_tokens += engine_tokens(job_engine(job), &job->work, gv_clock_us());
     if (job->is_prefilled) {
         sums->external_tokens += request->prompt_tokens;
         return;
@@ -56,34 +56,20 @@ struct mock_lookups lookups_of(const struct mock_worker *worker, uint32_t rank)
     return sums;
 }
 
-/* All ranks share one simulated engine, so tokens that requests have in
- * common are counted once only if there is a single rank. */
 struct sched_load lookups_load(const struct mock_worker *worker, uint32_t rank)
 {
     if (worker->is_frozen) {
         return worker->frozen_loads[rank];
     }
-    bool is_full = worker->holds[rank] == MOCK_HOLD_FULL;
-    struct sched_load load = {.waiting = is_full ? canary_count_waiting(worker, rank) : 0};
-    GV_LIST_EACH(&worker->jobs, at, following)
-    {
-        const struct job *job = GV_CONTAINER(at, struct job, link);
-        const struct sched_request *request = &job->work.request;
-        if (job->rank == rank) {
-            uint32_t sequences = 1 + request->extra_sequences;
-            load.running += request->state == SCHED_RUNNING ? sequences : 0;
+    struct sched_load load = sched_load(&worker->ranks[rank].sched, gv_clock_us());
+    if (worker->holds[rank] == MOCK_HOLD_FULL) {
+        load.waiting += canary_count_waiting(worker, rank);
+        GV_LIST_EACH(&worker->jobs, at, following)
+        {
+            const struct job *job = GV_CONTAINER(at, struct job, link);
             load.waiting +=
-                request->state == SCHED_WAITING || (is_full && job->is_held) ? sequences : 0;
-            load.used_tokens += request->computed_tokens;
+                job->rank == rank && job->is_held ? 1 + job->work.request.extra_sequences : 0;
         }
-    }
-    uint32_t slots = worker->engine.sched.limits.max_running;
-    if (load.running > slots) {
-        load.waiting += load.running - slots;
-        load.running = slots;
-    }
-    if (worker->mock->options.dp_size == 1) {
-        load.used_tokens = sched_load(&worker->engine.sched, gv_clock_us()).used_tokens;
     }
     return load;
 }
@@ -96,7 +82,7 @@ enum gv_err lookups_write(const struct mock_worker *worker, uint32_t rank, struc
     struct mock_lookups lookups = lookups_of(worker, rank);
     /* A connector is asked for what the device lacks. */
     bool has_connector = worker->mock->options.engine.host_tokens > 0 ||
-                         worker->engine.shared != NULL || lookups.external_tokens > 0;
+                         worker->ranks->shared != NULL || lookups.external_tokens > 0;
     uint64_t asked = has_connector ? lookups.queried_tokens - lookups.device_tokens : 0;
     uint64_t values[] = {lookups.queried_tokens, lookups.device_tokens, asked,
                          lookups.external_tokens, lookups.generated_tokens};

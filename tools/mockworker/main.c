@@ -39,19 +39,22 @@ static struct mock_options given = {
  * 1,000 tokens; attention makes it 0.38 ms at 4,096 and 0.64 ms at 8,000), and 2,048 tokens in a
  * step. A model twice as wide and deep: 16 ms and 2.3 ms. */
 static double prefill_tps = 5000, load_tps = 50000, decode_ms = 6.5, per_running_ms = 0.75;
-static double speed = 1;
+static double speed = 1, tokenize_tps;
 static uint32_t pd_protocol;
-static bool has_pd_protocol;
-static const char *profile_list;
+static bool has_pd_protocol, has_times;
+static const char *profile_list, *engine_name;
 /* These flags override a profile, wherever they stand. */
 static double lora_load_ms = 200;
 static bool has_kind, has_block_tokens, has_max_running, has_dp_size, has_event_tokens;
 
-/* Cuts the argument in place: argv lives as long as the program. */
+/* Cuts a copy of the argument, which may be read twice. */
 static bool read_models(char *list)
 {
+    static char *copy;
     char *rest = NULL;
-    char *at = strtok_r(list, ",", &rest);
+    free(copy);
+    copy = strdup(list);
+    char *at = copy != NULL ? strtok_r(copy, ",", &rest) : NULL;
     for (given.model_count = 0; at != NULL && given.model_count < MOCK_MODELS_MAX;
          at = strtok_r(NULL, ",", &rest)) {
         given.models[given.model_count++] = at;
@@ -79,6 +82,9 @@ static const struct flag flags[] = {
      .real = &lora_load_ms},
     {"--lora-resolver PREFIX", "vllm: load an adapter with such a name when a request names it",
      .text = &given.resolved_prefix},
+    {"--engine NAME",
+     "have the profile, memory and times of a model on H100s: " GPUS_NAMES ", as in tools/h100",
+     .text = &engine_name},
     {"--profile A,...",
      "be such an engine with its default flags: dense, hybrid, sliding-window, external-store, "
      "ranks, multi-token (all vllm) or llama; see tools/replay/profiles.md",
@@ -128,11 +134,13 @@ static const struct flag flags[] = {
     {"--no-slots", "llamacpp: have no /slots", .on = &given.lacks_slots},
     {"--disable-log-stats", "vllm: have only the metrics of its process", .on = &given.lacks_stats},
     {"--decode-ms X", "an iteration takes so long: one token for each of them (6.5)",
-     .real = &decode_ms},
+     .real = &decode_ms, .on = &has_times},
     {"--per-running-ms X", "and so much longer for each request in it (0.75)",
-     .real = &per_running_ms},
+     .real = &per_running_ms, .on = &has_times},
     {"--prefill-tps N", "and as long as N prompt tokens a second take; 0: none (5000)",
-     .real = &prefill_tps},
+     .real = &prefill_tps, .on = &has_times},
+    {"--tokenize-tps N", "tokens a second that its one tokenizer reads; 0: it takes no time (0)",
+     .real = &tokenize_tps},
     {"--batch-tokens N", "tokens of one iteration, so of a prompt at once (2048)",
      .u32 = &given.engine.batch.max_batched_tokens, .min = 1, .max = 0x1p30},
     {"--prefill-first", "no request decodes while a prompt can be computed, as in SGLang",
@@ -201,8 +209,10 @@ static const struct flag flags[] = {
      "whose paths and behaviour it has: sglang, vllm, trtllm, llamacpp, ollama or openai (sglang)",
      .u32 = &given.kind, .on = &has_kind,
      FLAG_NAMES("sglang", "vllm", "openai", "trtllm", "llamacpp", "ollama")},
-    {"--dp-size N", "data-parallel ranks it says it has (1)", .u32 = &given.dp_size,
-     .on = &has_dp_size, .min = 1, .max = MOCK_RANKS_MAX},
+    {"--dp-size N",
+     "data-parallel ranks, which step together. Each has --capacity-tokens, or its share of them "
+     "with the profile ranks (1)",
+     .u32 = &given.dp_size, .on = &has_dp_size, .min = 1, .max = MOCK_RANKS_MAX},
     {"--worker-api-key KEY", "demand \"Authorization: Bearer KEY\"", .text = &given.api_key},
     {"--admin-api-key KEY", "sglang: demand this key instead on admin paths; a pause needs one",
      .text = &given.admin_key},
@@ -227,6 +237,9 @@ static void set_unless_given(uint32_t *option, bool is_given, uint32_t value)
 static void apply_profile(struct profile *profile)
 {
     profile_read_flag(profile, profile_list);
+    if (given.engine.batch.gpus != NULL) {
+        GV_ASSERT(profile_add(profile, given.engine.batch.gpus->profile));
+    }
     if (profile->evicts_at_random || profile->flush_s > 0 || profile->direct_tokens > 0) {
         flags_refuse("only `replay lab` simulates --profile %s", profile_list);
     }
@@ -240,8 +253,33 @@ static void apply_profile(struct profile *profile)
     set_unless_given(&given.dp_size, has_dp_size, profile->rank_count);
     set_unless_given(&given.event_tokens, has_event_tokens, profile->event_tokens);
     given.engine.checkpoint_blocks = profile_checkpoint_blocks(profile, given.engine.block_tokens);
+    if (profile->rank_count > 0) {
+        given.engine.batch.cache_tokens /= given.dp_size;
+        given.kv_tokens /= given.kv_tokens != UINT64_MAX ? given.dp_size : 1;
+        given.reported_tokens /= given.dp_size;
+    }
     if (given.engine.host_tokens == 0) {
         given.engine.host_tokens = profile->store_times * given.engine.batch.cache_tokens;
+    }
+}
+
+/* Set the defaults, and read the flags again so that they override them. */
+static void apply_engine(char **argv)
+{
+    const struct gpus *gpus = gpus_find(engine_name);
+    if (gpus == NULL) {
+        flags_refuse("--engine takes " GPUS_NAMES "; not: %s", engine_name);
+    }
+    given.engine.batch = sched_limits_of(gpus);
+    given.engine.block_tokens = gpus->block_tokens;
+    given.max_running = given.engine.batch.max_running;
+    given.dp_size = gpus->rank_count;
+    has_block_tokens = has_dp_size = true;
+    profile_list = gpus->profile;
+    tokenize_tps = 1e6 / given.engine.batch.tokenize_us_per_token;
+    flags_read("mockworker", "", flags, argv);
+    if (has_times) {
+        flags_refuse("--engine has its own times; change them with --speed");
     }
 }
 
@@ -254,13 +292,15 @@ static void set_batch(struct sched_limits *batch)
         batch->adapter_load_us = lora_load_ms * 1000 / speed;
         batch->step_us = decode_ms * 1000 / speed;
         batch->per_running_us = per_running_ms * 1000 / speed;
+        batch->tokenize_us_per_token = tokenize_tps > 0 ? 1e6 / tokenize_tps / speed : 0;
     }
+    batch->gpu_times = speed > 0 ? 1 / speed : 0;
     if (given.kv_tokens == UINT64_MAX) { /* not given */
         given.kv_tokens = batch->cache_tokens;
     }
     batch->memory_tokens = given.kv_tokens == 0 ? UINT64_MAX / 2 : given.kv_tokens;
     batch->keeps_order = given.kind == MOCK_OLLAMA;
-    batch->max_running = given.max_running * given.dp_size;
+    batch->max_running = given.max_running;
 }
 
 static struct mock_options options_of(char **argv)
@@ -270,6 +310,9 @@ static struct mock_options options_of(char **argv)
         "an inference engine without the inference\n"
         "mockworker instant|words - engines that follow a script (mockworker instant --help)",
         flags, argv);
+    if (engine_name != NULL) {
+        apply_engine(argv);
+    }
     if (profile_list != NULL) {
         apply_profile(&given.profile);
     }

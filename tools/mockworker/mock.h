@@ -29,7 +29,7 @@
 #define MOCK_FAULTS_MAX      8            /* pending, per worker */
 #define MOCK_BODY_BYTES_MAX  (64U << 20)  /* of a request */
 #define MOCK_REPLY_BYTES_MAX (256U << 20) /* of one answer */
-#define MOCK_RANKS_MAX       64
+#define MOCK_RANKS_MAX       PROFILE_RANKS_MAX
 #define MOCK_PREFILLS_MAX    4096 /* bootstrap ports that one process calls */
 #define MOCK_ROOMS_MAX       1024 /* bootstrap rooms of one request */
 #define MOCK_NO_LIMIT        UINT32_MAX
@@ -147,7 +147,7 @@ struct mock_options {
     const char *answer;      /* of every turn; NULL: the script decides */
     enum mock_role role;
     enum mock_kind kind;
-    uint32_t dp_size;        /* data-parallel ranks in its metadata */
+    uint32_t dp_size;        /* data-parallel ranks, each with the limits of `engine` */
     uint16_t bootstrap_port; /* of the first worker; 0: the kernel chooses */
     uint16_t peer_port;      /* of the first worker's first rank; 0: the engines do not pull */
     bool has_kv_events;
@@ -223,8 +223,8 @@ struct mock_worker {
     struct gv_timer *timer;                 /* owned: for the next event of any kind */
     uint16_t port;
     uint16_t bootstrap_port;
-    char name[72]; /* "127.0.0.1:9001" */
-    struct engine engine;
+    char name[72];               /* "127.0.0.1:9001" */
+    struct engine *ranks;        /* owned: one for each data-parallel rank */
     uint32_t rank_turn;          /* for profile_choose_rank() */
     struct kv_events *kv_events; /* owned; NULL: none are published */
     struct gv_list conns;        /* struct conn by `link`, owned by their streams */
@@ -449,6 +449,10 @@ void worker_deinit(struct mock_worker *worker);
 /** Run what is due in the next turn of the loop, and set the timer anew. Call it after any change.
  */
 void worker_wake(struct mock_worker *worker);
+/** Advance the simulation of all ranks to `now_us`. */
+void worker_advance(struct mock_worker *worker, uint64_t now_us);
+/** Empty the caches of all ranks. */
+void worker_flush(struct mock_worker *worker);
 /** Close the port for `ms`, or with 0 until worker_listen(). */
 void worker_refuse(struct mock_worker *worker, uint64_t ms);
 GV_MUST_USE enum gv_err worker_listen(struct mock_worker *worker);

@@ -99,7 +99,7 @@ void operator_update_weights(struct conn *conn)
             (void)gv_slice_copy_text(gv_slice_text(version), worker->weight_version,
                                      sizeof worker->weight_version);
         }
-        engine_flush(&worker->engine);
+        worker_flush(worker);
         kv_events_clear(worker->kv_events);
         conn_reply_json(conn, 200,
                         json_pack("{s:b,s:s,s:i}", "success", 1, "message",

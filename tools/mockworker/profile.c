@@ -83,12 +83,12 @@ uint32_t profile_checkpoint_blocks(const struct profile *profile, uint32_t block
     return profile->state_blocks + (profile->window_tokens + block_tokens - 1) / block_tokens;
 }
 
-uint32_t profile_choose_rank(const uint32_t *requests, uint32_t rank_count, uint32_t *turn)
+uint32_t profile_choose_rank(const uint32_t *loads, uint32_t rank_count, uint32_t *turn)
 {
     uint32_t best = *turn % rank_count;
     for (uint32_t i = 1; i < rank_count; i++) {
         uint32_t rank = (*turn + i) % rank_count;
-        best = requests[rank] < requests[best] ? rank : best;
+        best = loads[rank] < loads[best] ? rank : best;
     }
     *turn += 1;
     return best;

@@ -54,17 +54,15 @@ void pull_prefix(struct job *job)
     if (peer == NULL || !connect_peers(worker, peer)) {
         return;
     }
-    /* See engine_job_set_rank(). */
-    uint64_t rank_key = options->profile.rank_count > 0 ? (uint64_t)(rank ^ job->rank) << 32 : 0;
     for (uint32_t i = 0; i < job->work.prompt_blocks; i++) {
         uint64_t hash = job->work.blocks[i];
-        if (has_block(&worker->engine, hash)) {
+        if (has_block(job_engine(job), hash)) {
             continue;
         }
-        if (!has_block(&peer->engine, hash ^ rank_key)) {
+        if (!has_block(&peer->ranks[rank], hash)) {
             break;
         }
-        (void)host_cache_use(&worker->engine.host, hash);
+        (void)host_cache_use(&job_engine(job)->host, hash);
         worker->stats.pulled_tokens += options->engine.block_tokens;
     }
 }

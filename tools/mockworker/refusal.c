@@ -277,8 +277,8 @@ static bool is_queue_full(struct job *job)
         return false;
     }
     uint64_t now_us = gv_clock_us();
-    engine_advance(&worker->engine, now_us);
-    struct sched_load load = sched_load(&worker->engine.sched, now_us);
+    worker_advance(worker, now_us);
+    struct sched_load load = sched_load(&job_engine(job)->sched, now_us);
     if (worker_is(worker, MOCK_SGLANG)) {
         SAY(job, "The request queue is full.");
         return load.waiting >= options->max_queued;

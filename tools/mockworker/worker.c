@@ -73,8 +73,16 @@ void worker_wake(struct mock_worker *worker)
 enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
 {
     const struct mock_options *options = &worker->mock->options;
-    engine_init(&worker->engine, options->engine);
-    worker->engine.shared = options->shared_store_tokens > 0 ? &worker->mock->shared_store : NULL;
+    worker->ranks = gv_mem_new(GV_MEM_GENERAL, options->dp_size * sizeof *worker->ranks);
+    GV_ASSERT(worker->ranks != NULL); /* a few kilobytes of a tool */
+    for (uint32_t i = 0; i < options->dp_size; i++) {
+        struct engine *rank = &worker->ranks[i];
+        engine_init(rank, options->engine);
+        rank->shared = options->shared_store_tokens > 0 ? &worker->mock->shared_store : NULL;
+        if (i > 0) {
+            sched_join(&worker->ranks->sched, &rank->sched);
+        }
+    }
     adapters_reset(worker);
     gv_list_init(&worker->conns);
     gv_list_init(&worker->jobs);
@@ -96,7 +104,7 @@ enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
                                            .port = port_at(options->kv_events_port, 2 * index),
                                            .block_tokens = options->engine.block_tokens,
                                            .has_maps = options->kind != MOCK_SGLANG};
-        err = kv_events_open(worker->mock->loop, events, &worker->engine, &worker->kv_events);
+        err = kv_events_open(worker->mock->loop, events, worker->ranks, &worker->kv_events);
     }
     if (err != GV_OK) {
         return err;
@@ -128,12 +136,29 @@ void worker_deinit(struct mock_worker *worker)
         return; /* never opened */
     }
     GV_ASSERT(gv_list_is_empty(&worker->jobs) && gv_list_is_empty(&worker->rooms));
-    engine_deinit(&worker->engine);
+    for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
+        engine_deinit(&worker->ranks[i]);
+    }
+    gv_mem_free(GV_MEM_GENERAL, worker->ranks);
     store_clear(worker);
     json_decref(worker->former_adapters);
     json_decref(worker->adapters);
     gv_mem_free(GV_MEM_GENERAL, worker->last_head);
     gv_buf_deinit(&worker->last_body);
+}
+
+void worker_advance(struct mock_worker *worker, uint64_t now_us)
+{
+    for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
+        engine_advance(&worker->ranks[i], now_us);
+    }
+}
+
+void worker_flush(struct mock_worker *worker)
+{
+    for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
+        engine_flush(&worker->ranks[i]);
+    }
 }
 
 void worker_refuse(struct mock_worker *worker, uint64_t ms)
@@ -150,18 +175,15 @@ void worker_set_speed(struct mock_worker *worker, uint64_t percent)
     const uint64_t year_us = UINT64_C(365) * 86400 * 1000000;
     uint64_t now_us = gv_clock_us();
     if (percent == 0) {
-        sched_stall(&worker->engine.sched, now_us, now_us + year_us);
+        sched_stall(&worker->ranks->sched, now_us, now_us + year_us);
         for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
             worker->frozen_loads[i] = lookups_load(worker, i);
             worker->frozen_lookups[i] = lookups_of(worker, i);
         }
     } else {
-        struct sched_limits limits = worker->engine.limits.batch;
-        double times = 100 / (double)percent;
-        limits.step_us *= times;
-        limits.per_running_us *= times;
-        limits.prefill_us_per_token *= times;
-        sched_resume(&worker->engine.sched, limits, now_us);
+        struct sched_limits limits =
+            sched_limits_slowed(worker->ranks->limits.batch, 100 / (double)percent);
+        sched_resume(&worker->ranks->sched, limits, now_us);
     }
     worker->is_frozen = percent == 0;
     worker_wake(worker);
@@ -172,7 +194,7 @@ void worker_restart(struct mock_worker *worker)
     conn_reset_all(worker);
     job_stop_all(worker);
     worker_set_speed(worker, 100);
-    engine_flush(&worker->engine);
+    worker_flush(worker);
     memset(worker->lookups, 0, sizeof worker->lookups);
     memset(worker->is_connected, 0, sizeof worker->is_connected);
     store_clear(worker);
@@ -215,7 +237,7 @@ static uint64_t run_due(struct mock_worker *worker, uint64_t now_us)
         worker->refuse_until_us = now_us + 100 * 1000; /* the port is in use; try again */
     }
     uint64_t due_at_us = run_delayed(worker, now_us);
-    engine_advance(&worker->engine, now_us);
+    worker_advance(worker, now_us);
     job_run_all(worker, now_us);
     due_at_us = earlier(due_at_us, room_run_due(worker, now_us));
     due_at_us = earlier(due_at_us, job_due_at_us(worker, now_us));

@@ -68,8 +68,8 @@ static enum gv_err init_work(struct reply *reply, uint32_t max_tokens)
         err = put_ids(&mock->prompt, reply->output_ids, token_bytes);
     }
     return err != GV_OK ? err
-                        : engine_job_init(&job->worker->engine, &job->work,
-                                          gv_buf_slice(&mock->prompt), prompt_bytes, tokens);
+                        : engine_job_init(job_engine(job), &job->work, gv_buf_slice(&mock->prompt),
+                                          prompt_bytes, tokens);
 }
 
 enum gv_err reply_open(struct job *job, uint32_t max_tokens)

@@ -66,12 +66,21 @@ void lab_agents_of_trace(const struct session_library *library, struct lab_optio
     options->end_s = 3600;
 }
 
+static void set_gpus(const struct gpus *gpus, struct lab_options *options)
+{
+    options->engine = sched_limits_of(gpus);
+    GV_ASSERT(profile_add(&options->profile, gpus->profile));
+    options->profile.block_tokens = gpus->block_tokens;
+    options->profile.rank_count = gpus->rank_count > 1 ? gpus->rank_count : 0;
+    lab_profile_set_defaults(options);
+}
+
 /* Qwen3-Coder-30B-A3B-FP8 on two H100 under vLLM, as README.md explains. Such an engine needs
  * minutes to compute its cache once, so the sessions of a trace get a longer run. */
 bool lab_engine_named(const char *name, struct lab_options *options)
 {
     bool has_host = strcmp(name, "h100-host") == 0;
-    if (!has_host && strcmp(name, "h100") != 0) {
+    if (!has_host && strcmp(name, "h100") != 0 && gpus_find(name) == NULL) {
         return false;
     }
     options->engine = (struct sched_limits){.step_us = 8000,
@@ -81,6 +90,9 @@ bool lab_engine_named(const char *name, struct lab_options *options)
                                             .max_batched_tokens = 8192,
                                             .memory_tokens = 2237040,
                                             .cache_tokens = 2237040};
+    if (gpus_find(name) != NULL) {
+        set_gpus(gpus_find(name), options);
+    }
     options->host_tokens = has_host ? 8740000 : 0;
     if (options->agents.source.library != NULL) {
         options->agents.warm_up_s = 1200;

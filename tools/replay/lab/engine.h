@@ -13,7 +13,8 @@
  * An engine may offload to the memory of its host, from which a prefix is loaded faster than it is
  * computed.
  *
- * Data-parallel ranks share the scheduler and its memory, but not their cached prefixes.
+ * An engine with data-parallel ranks is its own first rank. Each has a share of the memory and of
+ * the host tier, and the engine chooses one for each job.
  *
  * Pure: the time comes in. The owner asks lab_engine_due() and calls lab_engine_step() then. One
  * thread.
@@ -26,7 +27,8 @@
 #include "mockworker/profile.h"
 #include "mockworker/scheduler.h"
 
-#define LAB_NEVER SCHED_NEVER
+#define LAB_NEVER     SCHED_NEVER
+#define LAB_ZONES_MAX 2
 
 struct lab_job {
     struct sched_request work;
@@ -36,9 +38,9 @@ struct lab_job {
     uint32_t number;         /* for the owner's use */
     uint32_t checkpoints[3]; /* depths in blocks at which it has yet to leave one; 0: none */
     uint32_t adapter;        /* as in struct sched_request */
-    uint32_t rank;
-    bool has_rank;
-    bool is_counted; /* in the engine's lookups */
+    uint32_t zone;           /* of the store whose blocks it holds */
+    struct lab_engine *rank; /* NULL: none is chosen yet */
+    bool is_counted;         /* in the engine's lookups */
 };
 
 /* A segment has `count` blocks in the cache now, and had `before`. */
@@ -82,6 +84,8 @@ struct lab_store {
 };
 
 struct lab_engine {
+    struct lab_engine *whole;     /* the first rank, whose settings hold for all */
+    struct lab_engine *others;    /* owned: the other ranks; NULL: there are none */
     const struct lab_store *link; /* borrowed: has the speed and the failure of pulls */
     struct lab_store *store;      /* borrowed, and set by the owner; NULL: there is none */
     struct lab_cache cache;
@@ -100,6 +104,11 @@ struct lab_engine {
     struct lab_lookups lookups; /* read them with lab_engine_lookups() */
 };
 
+static inline uint32_t lab_rank_count(const struct lab_engine *engine)
+{
+    return engine->others != NULL ? engine->profile.rank_count : 1;
+}
+
 /** The engine's own block, here called a page, is a whole number of the corpus's blocks. */
 uint32_t lab_page_tokens(const struct profile *profile);
 /** The KV memory that a checkpoint takes; 0: the engine needs none. */
@@ -112,6 +121,13 @@ uint64_t lab_cache_find(const struct lab_cache *cache, const struct corpus_promp
 /** Add a prompt with its answer, then evict down to `max_blocks`. */
 void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt,
                    uint64_t max_blocks);
+/** Evict blocks that no job holds, down to `most`. */
+void lab_cache_trim(struct lab_cache *cache, uint64_t most);
+/** See lab_engine_lose(). */
+void lab_cache_lose(struct lab_cache *cache, const struct corpus_prompt *prompt, uint32_t zone);
+/** For the `cache` of an engine. */
+extern const struct sched_cache_ops lab_cache_ops;
+void lab_engine_count_lookup(struct lab_engine *engine, struct sched_request *work);
 
 void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
                      struct sched_limits limits);
@@ -122,6 +138,9 @@ void lab_engine_deinit(struct lab_engine *engine);
 
 /** Make `job` (prompt set) a new request for the scheduler. lab_engine_submit() does that too. */
 void lab_job_begin(struct lab_job *job);
+
+/** The scheduler of the job's rank, which is chosen now if it has none. */
+struct sched *lab_engine_sched_for(struct lab_engine *engine, struct lab_job *job, uint64_t now_us);
 
 /** Queue `job` (prompt and number set); it stays where it is until END or lab_engine_remove(). */
 void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t now_us);
@@ -148,7 +167,12 @@ void lab_engine_flush(struct lab_engine *engine);
  */
 void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prompt);
 
+/** Let the prefix cache use so many tokens of the memory. */
+void lab_engine_limit_cache(struct lab_engine *engine, uint64_t tokens);
+
+/** These two are sums over the ranks. Jobs that await a KV cache count as waiting. */
 struct lab_lookups lab_engine_lookups(struct lab_engine *engine);
+struct sched_load lab_engine_sum_load(struct lab_engine *engine, uint64_t now_us);
 
 /** Tokens of `prompt` that are in the cache now. */
 uint64_t lab_engine_cached(const struct lab_engine *engine, const struct corpus_prompt *prompt);

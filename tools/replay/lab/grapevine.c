@@ -281,6 +281,8 @@ static void add_result(void *state, struct lab_result *result)
         }
     }
     result->emptied = grapevine->emptied_count;
+    result->least_size_share = grapevine->least_size_share;
+    result->low_size_s = grapevine->low_size_s;
     result->right_sessions = routers_judge_sessions(grapevine);
     result->mesh_bytes = world->session_bytes + world->packet_bytes - grapevine->bytes_before;
     result->visible_p99_us = gv_hist_quantile(&world->visible_us, 0.99);
@@ -347,6 +349,7 @@ void *lab_grapevine_new(const struct lab_context *context)
         return NULL;
     }
     grapevine->context = *context;
+    grapevine->least_size_share = 1;
     name_models(grapevine);
     gv_fingerprint_secret_init(&grapevine->secret, (const uint8_t[32]){0});
     double told = context->options->knowledge == LAB_TRUTH ? 1 : context->options->told;

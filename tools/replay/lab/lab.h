@@ -40,6 +40,7 @@
 #define LAB_VARIED_SEED    10000  /* and from this one on, small ones of more kinds */
 #define LAB_PROFILE_SEED   100000 /* and from this one on, ones with engine profiles */
 #define LAB_FRESH_S        180    /* the first minutes of a run, in which the routers know little */
+#define LAB_LOW_SHARE      0.8
 #define LAB_QUESTIONS_MAX  64
 #define LAB_TRIES          5
 #define LAB_USERS_MAX      1000000
@@ -232,6 +233,7 @@ struct lab_options {
     struct lab_targets targets;
     uint32_t routers;
     uint32_t engines;
+    uint32_t lockstep; /* with --dp-aware, so many engines in a row are the ranks of one; else 0 */
     struct sched_limits engine;
     struct profile profile;
     uint64_t host_tokens;    /* of each engine's second tier; read it with lab_host_tokens() */
@@ -328,9 +330,12 @@ struct lab_result {
     uint64_t preemptions;
     uint64_t adapter_loads;
     uint64_t transfers, transferred_tokens; /* of KV caches, from prefill to decode engines */
-    uint64_t emptied;        /* times that a router took a cache for emptied, also in the warm-up */
-    struct gv_hist first_us; /* from its arrival to the first token, */
-    struct gv_hist last_us;  /* and to the last one */
+    uint64_t emptied; /* times that a router took a cache for emptied, also in the warm-up */
+    /* The least estimate of a cache's size at any router, as a share of what its engine reports,
+     * and the longest time for which one was below LAB_LOW_SHARE. Both include the warm-up. */
+    double least_size_share, low_size_s;
+    struct gv_hist first_us;              /* from its arrival to the first token, */
+    struct gv_hist last_us;               /* and to the last one */
     double most_requests, least_requests; /* of an engine, as a share of the mean */
     double spread_requests;               /* deviation / mean over engines: of requests, */
     double spread_tokens;                 /* prompt tokens, */
@@ -528,11 +533,15 @@ bool lab_run_agents(const struct lab_options *options, const struct lab_contende
 bool lab_agents_named(const char *name, struct lab_options *options);
 void lab_agents_of_trace(const struct session_library *library, struct lab_options *options);
 
-/** The same file. Set the engines to a real one: "h100" or "h100-host". False: unknown name. */
+/** The same file. Set the engines to a real one: "h100", "h100-host", or one of
+ * mockworker/gpus.h. False: unknown name. */
 bool lab_engine_named(const char *name, struct lab_options *options);
 
 /** profiles.c. Set what follows from the default flags of an engine of options->profile. */
 void lab_profile_set_defaults(struct lab_options *options);
+/** Make each rank an engine of its own for the routers, as --dp-aware does. Bad flags end the
+ * program. */
+void lab_split_ranks(struct lab_options *options);
 /** The size of each engine's host tier or external store; 0: it has none. */
 uint64_t lab_host_tokens(const struct lab_options *options);
 struct lab_statement lab_statement_of(const struct lab_context *context, uint32_t engine);

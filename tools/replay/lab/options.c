@@ -5,6 +5,7 @@
 #include "capacity.h"
 #include "common/flags.h"
 #include "judge.h"
+#include "pairs.h"
 #include "regret.h"
 #include "workloads.h"
 #include <stdio.h>
@@ -52,8 +53,9 @@ static void read_contenders(const char *list)
 
 /* Values that the options have in another form. Below 0: not given. */
 static double decode_ms = -1, per_running_ms = -1, per_context_us = -1, prefill_per_s = -1;
+static double tokenize_per_s = -1;
 static double lora_load_ms = 200;
-static bool has_cache_tokens;
+static bool has_cache_tokens, is_dp_aware;
 static const char *contenders, *engine_name, *profile_list;
 
 #define SITUATION_NAME(name, text, meaning) text,
@@ -216,12 +218,15 @@ static const struct flag flags[] = {
     {"--pd-skip-prefill-tokens N", "as the product", .u32 = &given.pairs.skip_tokens},
     {.name = "", .help = "An engine; the loads published and shared bring their own:"},
     {"--engine NAME",
-     "h100, or h100-host with a host tier: a 30B model on two H100. The next flags change it",
+     GPUS_NAMES ": vLLM as tools/h100 runs it. Or h100: moe with a constant prefill speed, and "
+                "h100-host with a host tier. The next flags change it",
      .text = &engine_name},
     {"--profile A,...",
      "its kind, with that engine's default flags, as hybrid,external-store "
      "(tools/replay/profiles.md)",
      .text = &profile_list},
+    {"--dp-size N", "data-parallel ranks of the profile ranks, which share its memory evenly (2)",
+     .u32 = &given.profile.rank_count, .min = 2, .max = PROFILE_RANKS_MAX},
     {"--block-tokens N", "hits are whole blocks of this size, rounded up to a multiple of 64 (64)",
      .u32 = &given.profile.block_tokens, .min = 1, .max = 32768},
     {"--cache-tokens N", "KV memory, for running requests and cached prefixes (524288)",
@@ -233,7 +238,7 @@ static const struct flag flags[] = {
     {"--store-cost X", "a load from it takes this share of the time of a prefill (0.1)",
      .real = &given.store_cost, .min = 1e-3, .max = 100},
     {"--store-zones N", "engines are in so many zones, each with its own store and label (1)",
-     .u32 = &given.store_zones, .max = PROFILE_RANKS},
+     .u32 = &given.store_zones, .max = LAB_ZONES_MAX},
     {"--store-label NAME",
      "the workers' label kv_store; with \"off\", routers ignore the sharing (none)",
      .text = &given.store_label},
@@ -251,6 +256,10 @@ static const struct flag flags[] = {
      .real = &per_context_us, .max = 1e6},
     {"--prefill R", "and as long as R prompt tokens a second take (8000)", .real = &prefill_per_s,
      .min = 1, .max = 1e9},
+    {"--tokenize R", "tokens a second that its one tokenizer reads (it takes no time)",
+     .real = &tokenize_per_s, .min = 1, .max = 1e12},
+    {"--prompt-delay-ms N", "each prompt reaches its scheduler up to so much later still (0)",
+     .u32 = &given.profile.delay_ms, .max = 3600000},
     {"--batch-tokens N", "tokens of one iteration, so of a prompt at once (2048)",
      .u32 = &given.engine.max_batched_tokens, .min = 1, .max = 1e6},
     {"--prefill-first", "no request decodes while a prompt can be computed, as in SGLang",
@@ -264,6 +273,7 @@ static const struct flag flags[] = {
      "NAME[:HOW][/off][@ROUTERS]: a policy; HOW is the blocks that prefix_hash hashes, or the "
      "assignment of manual; only prefix_cost has admission, unless it is /off (a usual choice)",
      .text = &contenders},
+    {"--dp-aware", "as the product: each rank is a worker", .on = &is_dp_aware},
     {"--situation S",
      "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow, fresh-routers, "
      "store-fails, store-slows",
@@ -320,17 +330,13 @@ static bool has_intensity(void)
            (given.trace.rate > 0 || strpbrk(name, "./") != NULL || access(name, F_OK) == 0);
 }
 
-static void check_pools(void)
+static void check_engine(void)
 {
-    uint32_t count = given.pairs.prefill_engines;
-    if (count >= given.engines || (given.fleet.resize_to > 0 && count >= given.fleet.resize_to)) {
-        flags_refuse("--prefill-engines must leave an engine that decodes");
-    }
-    if (count > 0 && (given.fleet.most > 0 || given.overflow.after_ms > 0 || given.judges_causes ||
-                      given.situation == LAB_WORKER_CHURN || given.knowledge == LAB_EVENTS ||
-                      given.knowledge == LAB_TRUTH)) {
-        flags_refuse("--prefill-engines takes no --fleet, --overflow-ms, --causes, worker-churn, "
-                     "or --knowledge events or truth");
+    if (given.engine.gpus != NULL &&
+        (decode_ms >= 0 || per_running_ms >= 0 || per_context_us >= 0 || prefill_per_s >= 0)) {
+        flags_refuse("--engine %s has its own times, so it takes no --decode-ms, --per-running-ms, "
+                     "--per-context-us or --prefill",
+                     engine_name);
     }
 }
 
@@ -351,11 +357,13 @@ static void read_load(void)
     if (workload != NULL) {
         workload_apply(workload, &given);
     }
-    if (engine_name != NULL && !lab_engine_named(engine_name, &given)) {
-        flags_refuse("--engine takes h100 or h100-host; not: %s", engine_name);
-    }
     if (profile_list != NULL) {
         profile_read_flag(&given.profile, profile_list);
+    }
+    if (engine_name != NULL && !lab_engine_named(engine_name, &given)) {
+        flags_refuse("--engine takes h100, h100-host, " GPUS_NAMES "; not: %s", engine_name);
+    }
+    if (profile_list != NULL) {
         lab_profile_set_defaults(&given);
     }
     agent_flags.usual_end_s = given.end_s;
@@ -363,14 +371,16 @@ static void read_load(void)
     if (agent_flags.name != NULL) {
         agent_flags_apply(&agent_flags, &given);
     }
-    check_pools();
+    pairs_check_flags(&given);
+    check_engine();
     if ((saturation_times > 0 || ttft_limit_s > 0) && agent_flags.name == NULL &&
         !has_intensity()) {
         flags_refuse("a search over a generated trace needs --rate, and an open loop");
     }
-    if (given.profile.rank_count > 0 &&
+    if (given.profile.rank_count > 0 && !is_dp_aware &&
         (given.judges_causes || given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
-        flags_refuse("the profile ranks takes no --causes, or --knowledge events or truth");
+        flags_refuse("without --dp-aware, the profile ranks takes no --causes, or --knowledge "
+                     "events or truth");
     }
     if (lab_host_tokens(&given) + given.store_tokens > 0 &&
         (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
@@ -387,6 +397,11 @@ static void read_load(void)
     engine->per_running_us = per_running_ms < 0 ? engine->per_running_us : 1000 * per_running_ms;
     engine->prefill_us_per_token =
         prefill_per_s < 0 ? engine->prefill_us_per_token : 1e6 / prefill_per_s;
+    engine->tokenize_us_per_token =
+        tokenize_per_s < 0 ? engine->tokenize_us_per_token : 1e6 / tokenize_per_s;
+    if (is_dp_aware && given.profile.rank_count > 0) {
+        lab_split_ranks(&given);
+    }
 }
 
 static const char *contenders_of_load(void)

@@ -1,14 +1,30 @@
 /* pairs.c - see pairs.h. */
+#include "common/flags.h"
 #include "run.h"
+
+void pairs_check_flags(const struct lab_options *options)
+{
+    uint32_t count = options->pairs.prefill_engines;
+    if (count >= options->engines ||
+        (options->fleet.resize_to > 0 && count >= options->fleet.resize_to)) {
+        flags_refuse("--prefill-engines must leave an engine that decodes");
+    }
+    if (count > 0 && (options->fleet.most > 0 || options->overflow.after_ms > 0 ||
+                      options->judges_causes || options->situation == LAB_WORKER_CHURN ||
+                      options->knowledge == LAB_EVENTS || options->knowledge == LAB_TRUTH)) {
+        flags_refuse("--prefill-engines takes no --fleet, --overflow-ms, --causes, worker-churn, "
+                     "or --knowledge events or truth");
+    }
+}
 
 static bool is_sequential(const struct lab *lab)
 {
     return lab->options->pairs.dispatch == LAB_SEQUENTIAL;
 }
 
-static void update_due(struct lab *lab, uint32_t engine)
+static struct sched *decoder_of(struct lab *lab, struct flight *flight)
 {
-    run_note_due(lab, engine);
+    return lab_engine_sched_for(&lab->engines[flight->engine], &flight->job, lab->now_us);
 }
 
 static void begin_prefill(struct lab *lab, struct flight *flight)
@@ -22,7 +38,7 @@ static void begin_prefill(struct lab *lab, struct flight *flight)
     lab_job_begin(&pair->prefill);
     pair->prefill.work.output_tokens = 1;
     lab_engine_enqueue(&lab->engines[pair->engine], &pair->prefill, lab->now_us);
-    update_due(lab, pair->engine);
+    run_note_due(lab, pair->engine);
 }
 
 static void begin_transfer(struct lab *lab, struct flight *flight)
@@ -56,8 +72,8 @@ void pairs_offer_room(struct lab *lab, uint32_t engine)
         struct flight *flight =
             GV_CONTAINER(gv_list_first(&receiver->waiting), struct flight, pair.link);
         flight->pair.has_room =
-            sched_reserve(&lab->engines[engine].sched, &flight->job.work, lab->now_us);
-        update_due(lab, engine);
+            sched_reserve(decoder_of(lab, flight), &flight->job.work, lab->now_us);
+        run_note_due(lab, engine);
         if (!flight->pair.has_room) {
             return;
         }
@@ -95,7 +111,7 @@ void pairs_on_transferred(struct lab *lab, struct flight *flight)
     work->ready_tokens = work->prompt_tokens;
     work->cached_tokens = flight->pair.prefill.work.cached_tokens;
     lab_engine_enqueue(&lab->engines[flight->engine], &flight->job, lab->now_us);
-    update_due(lab, flight->engine);
+    run_note_due(lab, flight->engine);
 }
 
 void pairs_withdraw(struct lab *lab, struct flight *flight)
@@ -103,13 +119,13 @@ void pairs_withdraw(struct lab *lab, struct flight *flight)
     struct pair *pair = &flight->pair;
     if (pair->stage == PAIR_PREFILLING) {
         lab_engine_remove(&lab->engines[pair->engine], &pair->prefill, lab->now_us);
-        update_due(lab, pair->engine);
+        run_note_due(lab, pair->engine);
     } else if (pair->stage == PAIR_AWAITING_ROOM) {
         gv_list_remove(&pair->link);
         lab->receivers[flight->engine].waiting_count -= 1;
     }
     if (pair->has_room) {
-        sched_unreserve(&lab->engines[flight->engine].sched, &flight->job.work, lab->now_us);
+        sched_unreserve(decoder_of(lab, flight), &flight->job.work, lab->now_us);
     }
     pair->has_room = false;
     pair->stage = PAIR_NONE;

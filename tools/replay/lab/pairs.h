@@ -50,4 +50,7 @@ void pairs_offer_room(struct lab *lab, uint32_t engine);
 /** Give up the flight's stage, if it has one. */
 void pairs_withdraw(struct lab *lab, struct flight *flight);
 
+/** End the program if the flags combine pools with what they do not simulate. */
+void pairs_check_flags(const struct lab_options *options);
+
 #endif

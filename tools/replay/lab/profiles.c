@@ -1,4 +1,5 @@
 /* profiles.c - what an engine profile (mockworker/profile.h) means for a run. See lab.h. */
+#include "common/flags.h"
 #include "lab.h"
 
 void lab_profile_set_defaults(struct lab_options *options)
@@ -9,6 +10,25 @@ void lab_profile_set_defaults(struct lab_options *options)
         options->engine.max_running = slots;
         options->told = slots; /* each slot states the memory that all share */
     }
+}
+
+void lab_split_ranks(struct lab_options *options)
+{
+    uint32_t count = options->profile.rank_count;
+    if (options->fleet.most > 0 || options->fleet.resize_to > 0 || options->fleet.roll_s > 0 ||
+        options->situation == LAB_WORKER_CHURN) {
+        flags_refuse("--dp-aware takes no --fleet, --resize-to, --roll-s or worker-churn");
+    }
+    if (options->engines * count > LAB_FLEET_MAX) {
+        flags_refuse("--dp-aware takes at most %d ranks in all", LAB_FLEET_MAX);
+    }
+    options->profile.rank_count = 0;
+    options->lockstep = count;
+    options->engines *= count;
+    options->pairs.prefill_engines *= count;
+    options->engine.memory_tokens /= count;
+    options->engine.cache_tokens /= count;
+    options->host_tokens /= count;
 }
 
 uint64_t lab_host_tokens(const struct lab_options *options)

@@ -52,6 +52,10 @@ static void print_head(const struct lab_options *options)
                  options->engines, (unsigned long long)engine->memory_tokens, engine->max_running,
                  1e6 / engine->prefill_us_per_token, engine->step_us / 1000,
                  engine->per_running_us / 1000, engine->context_us_per_token);
+    if (engine->gpus != NULL) {
+        (void)printf("            at least; the times are those of tools/h100 %s\n",
+                     engine->gpus->name);
+    }
     if (options->host_tokens > 0) {
         (void)printf("host tier   %llu tokens\n", (unsigned long long)options->host_tokens);
     }
@@ -218,6 +222,9 @@ static void print_json(const struct lab_options *options, const struct lab_resul
     if (options->judges_causes) {
         json_object_set_new(json, "causes", causes_json(&result->causes));
     }
+    json_object_update_new(json,
+                           json_pack("{s:f,s:f}", "least_size_share", result->least_size_share,
+                                     "low_size_s", result->low_size_s));
     json_object_set_new(json, "right_sessions", json_real(result->right_sessions));
     json_object_set_new(json, "recomputed_tokens",
                         json_integer((json_int_t)result->moves.recomputed_tokens));

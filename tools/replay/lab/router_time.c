@@ -6,6 +6,7 @@
 
 #include "mesh/sync/admission_sync.h"
 #include "mesh/sync/residency_sync.h"
+#include <math.h>
 
 #define CATCH_UP_SWEEPS 20
 #define NOTICE_US       1000 /* a request that a notice wakes looks again within this time */
@@ -201,6 +202,23 @@ static void share_measurements(struct grapevine *grapevine, uint32_t engine)
     }
 }
 
+static void watch_estimates(struct grapevine *grapevine, uint32_t engine, uint64_t now_ms)
+{
+    double share = 1;
+    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
+        const struct router_node *router = &grapevine->routers[i];
+        if (is_up(router) && router->estimator.updated_at_ms > 0) {
+            share =
+                fmin(share, (double)gv_load_belief(router->placement.load, engine).trust_permille /
+                                GV_TRUST_FULL);
+        }
+    }
+    uint64_t *sound_at_ms = &grapevine->sound_at_ms[engine];
+    *sound_at_ms = share >= LAB_LOW_SHARE ? now_ms : *sound_at_ms;
+    grapevine->least_size_share = fmin(grapevine->least_size_share, share);
+    grapevine->low_size_s = fmax(grapevine->low_size_s, (double)(now_ms - *sound_at_ms) / 1000);
+}
+
 /* What the routers' next estimates are based on. */
 static void prepare_estimates(struct grapevine *grapevine, uint64_t now_ms)
 {
@@ -219,6 +237,7 @@ static void prepare_estimates(struct grapevine *grapevine, uint64_t now_ms)
             routers_set_engine(grapevine, engine, true);
         }
         share_measurements(grapevine, engine);
+        watch_estimates(grapevine, engine, now_ms);
     }
 }
 

@@ -97,7 +97,9 @@ struct grapevine {
     char decode_keys[LAB_ADAPTERS_MAX][LAB_NAME_BYTES];
     const char *models[LAB_ADAPTERS_MAX]; /* the ends of the keys */
     uint64_t emptied_count;
-    struct gv_fingerprint_secret secret; /* of routing keys */
+    double least_size_share, low_size_s;   /* as in struct lab_result */
+    uint64_t sound_at_ms[LAB_ENGINES_MAX]; /* when no router's estimate was last low */
+    struct gv_fingerprint_secret secret;   /* of routing keys */
     const struct gv_worker *eligible[LAB_ENGINES_MAX];
     uint64_t bytes_before;                          /* sent before the trace began */
     uint64_t wall_ms;                               /* the time of the routers */

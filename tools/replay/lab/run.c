@@ -9,6 +9,11 @@
     10 /* of loading a prefix from the host over computing it, as in mockworker                    \
         */
 
+static uint32_t lockstep_of(const struct lab_options *options)
+{
+    return options->lockstep > 0 ? options->lockstep : 1;
+}
+
 /* ---- engines and faults -------------------------------------------------------------------------
  */
 
@@ -16,20 +21,18 @@
 static void poll_one(struct lab *lab)
 {
     uint32_t number = lab->poll_engine;
-    const struct sched *sched = &lab->engines[number].sched;
     lab->poll_engine = (number + 1) % lab->engine_count;
     lab->poll_at_us += lab->poll_us / lab->engine_count + 1;
     if (!lab->sums[number].up) {
         return;
     }
-    struct sched_load load = sched_load(sched, lab->now_us);
+    struct sched_load load = lab_engine_sum_load(&lab->engines[number], lab->now_us);
     struct lab_engine_load report = {.engine = number,
                                      .running = load.running,
-                                     .waiting = load.waiting + sched->reserved_count +
-                                                lab->receivers[number].waiting_count,
-                                     .max_running = sched->limits.max_running,
+                                     .waiting = load.waiting + lab->receivers[number].waiting_count,
+                                     .max_running = lab->options->engine.max_running,
                                      .used_tokens = load.used_tokens,
-                                     .memory_tokens = sched->limits.memory_tokens,
+                                     .memory_tokens = lab->options->engine.memory_tokens,
                                      .lookups = lab_engine_lookups(&lab->engines[number]),
                                      .now_us = lab->now_us};
     if (lab->options->profile.llama_slots > 0) {
@@ -101,11 +104,10 @@ static void inject(struct lab *lab, const struct fault *fault)
         lab_engine_flush(&lab->engines[fault->target]);
         return;
     case FAULT_ENGINE_SHARED:
-        lab->engines[fault->target].sched.limits.cache_tokens =
-            lab->options->engine.cache_tokens / 2;
+        lab_engine_limit_cache(&lab->engines[fault->target], lab->options->engine.cache_tokens / 2);
         return;
     case FAULT_ENGINE_ALONE:
-        lab->engines[fault->target].sched.limits.cache_tokens = lab->options->engine.cache_tokens;
+        lab_engine_limit_cache(&lab->engines[fault->target], lab->options->engine.cache_tokens);
         return;
     case FAULT_ENGINE_STALL:
         lab_engine_stall(&lab->engines[fault->target], lab->now_us, lab->now_us + STALL_US);
@@ -136,7 +138,7 @@ static void inject(struct lab *lab, const struct fault *fault)
 /* ---- time ---------------------------------------------------------------------------------------
  */
 
-void run_note_due(struct lab *lab, uint32_t number)
+static void note_due(struct lab *lab, uint32_t number)
 {
     uint32_t at = lab->engine_count + number;
     lab->due[at] = (struct engine_due){lab_engine_due(&lab->engines[number]), number};
@@ -146,6 +148,15 @@ void run_note_due(struct lab *lab, uint32_t number)
         bool is_first =
             own.at_us != other.at_us ? own.at_us < other.at_us : own.engine < other.engine;
         lab->due[at / 2] = is_first ? own : other;
+    }
+}
+
+/* With --dp-aware, the events of all ranks of the engine may have moved. */
+void run_note_due(struct lab *lab, uint32_t number)
+{
+    uint32_t count = lockstep_of(lab->options);
+    for (uint32_t i = 0; i < count; i++) {
+        note_due(lab, number - number % count + i);
     }
 }
 
@@ -209,14 +220,15 @@ static bool open_lab(struct lab *lab)
     }
     for (uint32_t i = 0; i < lab->engine_count; i++) {
         struct sched_limits limits = options->engine;
-        if (options->situation == LAB_SLOW && i % 2 == 1) {
-            limits.step_us *= 2;
-            limits.per_running_us *= 2;
-            limits.prefill_us_per_token *= 2;
-            limits.context_us_per_token *= 2;
+        uint32_t rank = i % lockstep_of(options);
+        if (options->situation == LAB_SLOW && i / lockstep_of(options) % 2 == 1) {
+            limits = sched_limits_slowed(limits, 2);
         }
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
+        if (rank > 0) {
+            sched_join(&lab->engines[i - rank].sched, &lab->engines[i].sched);
+        }
         lab->engines[i].zone = options->store_zones > 1 ? i % options->store_zones : 0;
         lab->engines[i].host_tokens = lab_host_tokens(options);
         lab->engines[i].link = &lab->store;
@@ -261,6 +273,10 @@ static bool open_lab(struct lab *lab)
 
 static void free_lab(struct lab *lab)
 {
+    /* Ranks step together, so none may be freed while another still has a job. */
+    for (uint32_t i = 0; lab->engines != NULL && i < lab->engine_count; i++) {
+        lab_engine_remove(&lab->engines[i], &lab->engines[i].direct_job, lab->now_us);
+    }
     for (uint32_t i = 0; lab->engines != NULL && i < lab->engine_count; i++) {
         lab_engine_deinit(&lab->engines[i]);
     }

@@ -241,7 +241,7 @@ void tally_summarize(struct lab *lab)
             requests[count] = (double)lab->sums[i].requests;
             tokens[count] = (double)lab->sums[i].tokens;
             area[count] = lab->sums[i].area;
-            busy_us += (double)lab->engines[i].sched.busy_us;
+            busy_us += (double)lab->engines[i].sched.first->busy_us;
             count += 1;
         }
     }

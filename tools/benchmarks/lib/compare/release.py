@@ -12,7 +12,10 @@ from pathlib import Path
 from ..run import BenchmarkError, output_of
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "grapevine/simulators"
-WORLD = ("tools/replay/**/*.[ch]", "tools/mockworker/scheduler.[ch]", "tools/mockworker/profile.[ch]")
+WORLD = (
+    "tools/replay/**/*.[ch]",
+    *(f"tools/mockworker/{name}.[ch]" for name in ("scheduler", "iteration", "profile", "gpus")),
+)
 # These files call the product's routing, so they stay those of the release.
 ROUTERS = ("lab/router*", "lab/grapevine.c", "lab/knowledge.[ch]", "lab/defaults.c", "lab/contenders.c")
 
