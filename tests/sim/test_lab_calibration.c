@@ -44,6 +44,30 @@ static void turns_hits_and_ttft_are_those_of_real_vllm(void)
     }
 }
 
+/* At real vLLM, hits from before the overload were taken for misses when their responses ended, and
+ * the estimate fell to a fraction of the true size. */
+static void a_sudden_overload_with_late_first_tokens_leaves_a_true_size_alone(void)
+{
+    static const char *const clusters[] = {"--routers 1", "--routers 3",
+                                           "--routers 2 --engines 2 --users 200 --chats 0.2"};
+    for (int seed = 0; seed < 12; seed++) {
+        char flags[512];
+        (void)snprintf(flags, sizeof flags, LONG "--seconds 400 --prompt-delay-ms %d %s",
+                       (int[]){0, 500, 2000, 5000}[seed % 4], clusters[seed % 3]);
+        run(flags, "prefix_cost", 200 + seed);
+        GV_ASSERT_THAT(printed_number("least_size_share"), >=, LAB_LOW_SHARE);
+    }
+}
+
+static void the_same_overload_corrects_a_size_that_is_twice_the_truth(void)
+{
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        run(LONG "--seconds 400 --prompt-delay-ms 2000 --told 2", "prefix_cost", seed);
+        CU_ASSERT_DOUBLE_EQUAL(printed_number("least_size_share"), 0.5, 0.1);
+        GV_ASSERT_THAT(printed_number("low_size_s"), >, 60);
+    }
+}
+
 static void ranks_run_beside_pools_faults_and_events(void)
 {
     static const char *const others[] = {"--prefill-engines 1",
@@ -76,5 +100,7 @@ static void flags_that_such_engines_would_ignore_are_refused(void)
 }
 
 GV_SUITE("sim/lab_calibration", GV_CASE(turns_hits_and_ttft_are_those_of_real_vllm),
+         GV_CASE(a_sudden_overload_with_late_first_tokens_leaves_a_true_size_alone),
+         GV_CASE(the_same_overload_corrects_a_size_that_is_twice_the_truth),
          GV_CASE(ranks_run_beside_pools_faults_and_events),
          GV_CASE(flags_that_such_engines_would_ignore_are_refused))

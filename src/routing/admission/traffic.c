@@ -117,7 +117,7 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
     atomic_store_explicit(&state->reviewed_at, now, memory_order_relaxed);
     const struct gv_swap_record before = *record;
     struct gv_working_set set = gv_working_set_bounds(swapper, worker, wall_ms);
-    gv_outcomes_settle(swapper, worker);
+    gv_outcomes_settle(swapper, worker, now);
     uint64_t added[GV_TRAFFIC_COUNT];
     for (int i = 0; i < GV_TRAFFIC_COUNT; i++) {
         record->traffic[i] = atomic_load_explicit(&state->own_traffic[i], memory_order_relaxed);

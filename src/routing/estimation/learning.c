@@ -310,6 +310,7 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
         note_fill(&seen, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
     }
     struct gv_cache_outcome outcome = outcome_of(&seen, finding);
+    outcome.first_at = gv_stamp_from_wall_ms(reservation->wall_ms + answer->first_us / 1000);
     gv_swap_note_answer(placement, plan, reservation, answer, &outcome);
     gv_outcomes_add(placement->load, worker, seen.leg->count, &outcome, finding);
     uint32_t count = note_sample(&seen, &outcome, finding);

@@ -203,6 +203,8 @@ OVERLOAD = Lab("H100", H100, TRADE, TWO)
 PAUSING = Lab("long pauses", f"{TRACE} --pause-max-s 600 --users 30", TRADE, TWO)
 ADAPTERS = Lab("adapters", f"{H100} --adapters 3", TRADE, TWO)
 COUNTERS = Lab("counters", f"{H100} --knowledge counters --told 4", TRADE, TWO)
+ONSET = Lab("sudden overload", "--agents coding --contenders prefix_cost --engine moe --engines 1 --users 60 "
+            "--first-tokens 30000-70000 --answer-tokens 100-1000 --seconds 1200 --prompt-delay-ms 2000", TRADE, THREE)
 COUNTED = f"{SMALL} --knowledge counters --seconds 600 --warm-up-s 200"
 HOPELESS = Lab("mostly misses", f"{COUNTED} --users 20 --stray-misses 0.6 --unstreamed 1", TRADE, THREE)
 MISSING_OVERLOAD = Lab("often misses", f"{COUNTED} --stray-misses 0.3", TRADE, THREE)
@@ -353,8 +355,10 @@ SWAPPING = [
            "an early first token is a hit"),
     change("outcome/surplus", OUTCOMES, "!at->is_predicted ||", "true ||", STORE,
            "a burst of new prompts is no eviction"),
-    change("outcome/thrashing", OUTCOMES, "lost_share > (", "lost_share > 0 * (", MISSING_OVERLOAD,
+    change("outcome/thrashing", OUTCOMES, "= lost_share > NEARLY_ALL", "= lost_share > 0", MISSING_OVERLOAD,
              "a small loss says nothing about the size"),
+    change("outcome/calm", OUTCOMES, "at->first_at > cell->outcomes.calm_at", "true", ONSET,
+           "a loss says nothing about a prompt that was looked up before it"),
     constant("outcome/doubtful", OUTCOMES, "DOUBTFUL_OUTCOMES", "1000u", UNSTREAMED, "counters show hits too"),
 ]
 

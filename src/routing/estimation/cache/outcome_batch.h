@@ -10,9 +10,10 @@ struct gv_cache_outcome {
     uint32_t shared;                      /* before those, which other prompts keep cached */
     uint32_t hit_distance, miss_distance; /* a lower and an upper bound of their stack distance */
     uint32_t contested;                   /* what a miss adds to GV_TRAFFIC_CONTESTED */
-    uint32_t weight;           /* what it adds to the traffic within or beyond the limit */
-    bool is_expected;          /* eviction would be the cause of a miss */
-    bool is_predicted;         /* GV_TRAFFIC_COMPUTED has counted on a hit */
+    uint32_t weight;   /* what it adds to the traffic within or beyond the limit */
+    uint32_t first_at; /* the stamp of its first token, before which the engine looked it up */
+    bool is_expected;  /* eviction would be the cause of a miss */
+    bool is_predicted; /* GV_TRAFFIC_COMPUTED has counted on a hit */
     bool is_within, is_beyond; /* it counts as that kind of enum gv_traffic */
 };
 
@@ -30,6 +31,7 @@ struct gv_outcomes {
     _Atomic uint64_t lookups; /* the counters when the batch began; 0: unknown */
     uint64_t computed_blocks; /* GV_TRAFFIC_COMPUTED of all nodes then */
     double surplus_blocks; /* that the engine had computed beyond those; negative while it lags */
+    uint32_t calm_at;      /* the last stamp at which the counters showed no loss */
 };
 
 #endif

@@ -72,7 +72,8 @@ static void settle_batch(struct cell *cell, double lost_share, double surplus)
          * than nearly nothing confirms a size that sessions exceed. Otherwise the limit would probe
          * upward just when thrashing begins. */
         bool confirms = at->is_beyond && !gv_engine_cache_evicts(&cell->cache);
-        if (is_miss && at->is_expected && lost_share > (confirms ? 1 - NEARLY_ALL : NEARLY_ALL)) {
+        bool thrashed = lost_share > NEARLY_ALL && at->first_at > cell->outcomes.calm_at;
+        if (is_miss && at->is_expected && (confirms ? lost_share > 1 - NEARLY_ALL : thrashed)) {
             gv_engine_cache_add(&cell->cache, at->miss_distance, true);
         } else if (deeper >= 2 * lost && ++doubtful > DOUBTFUL_OUTCOMES) {
             gv_engine_cache_add(&cell->cache, at->hit_distance, false);
@@ -81,7 +82,8 @@ static void settle_batch(struct cell *cell, double lost_share, double surplus)
     }
 }
 
-static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uint64_t lookups)
+static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uint64_t lookups,
+                          uint32_t now)
 {
     struct cell *cell = cell_at(swapper->load, worker);
     struct gv_outcomes *outcomes = &cell->outcomes;
@@ -103,6 +105,9 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
                   prefilled * gv_load_belief(swapper->load, worker).bytes_per_token /
                       swapper->block_bytes;
         settle_batch(cell, lost_share, surplus);
+        if (surplus <= 0 || (queried > 0 && batch->count > 0 && lost_share <= 1 - NEARLY_ALL)) {
+            outcomes->calm_at = now;
+        }
     }
     /* The engine lags by its queue at most. A surplus fades, but may belong to later responses. */
     struct gv_load load = gv_load_get(swapper->load, worker);
@@ -113,7 +118,7 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
     atomic_store(&outcomes->lookups, lookups);
 }
 
-void gv_outcomes_settle(const struct gv_swapper *swapper, uint32_t worker)
+void gv_outcomes_settle(const struct gv_swapper *swapper, uint32_t worker, uint32_t now)
 {
     struct cell *cell = cell_at(swapper->load, worker);
     struct gv_load_report report;
@@ -123,7 +128,7 @@ void gv_outcomes_settle(const struct gv_swapper *swapper, uint32_t worker)
     if (lookups != cell->outcomes.seen_lookups &&
         !atomic_flag_test_and_set(&cell->outcomes.is_busy)) {
         cell->outcomes.seen_lookups = lookups;
-        read_counters(swapper, worker, lookups);
+        read_counters(swapper, worker, lookups, now);
         atomic_flag_clear(&cell->outcomes.is_busy);
     }
 }

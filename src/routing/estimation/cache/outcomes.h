@@ -12,6 +12,10 @@
  * history that should be cached has therefore missed only if the engine has also computed that much
  * more than all nodes expected.
  *
+ * A response can end minutes after the engine has looked up its prompt. A loss that began after its
+ * first token says nothing about it. Otherwise the hits from before a sudden overload, which have
+ * short stack distances, would end as misses and make the cache seem tiny.
+ *
  * Private to routing. Any thread, unless noted.
  */
 #ifndef GV_ROUTING_OUTCOMES_H
@@ -36,7 +40,8 @@ enum gv_cache_finding {
 void gv_outcomes_add(struct gv_load_table *load, uint32_t worker, uint32_t prompt_blocks,
                      const struct gv_cache_outcome *outcome, enum gv_cache_finding finding);
 
-/** Decide the open outcomes if the engine's counters are new. Called by gv_swap_review(). */
-void gv_outcomes_settle(const struct gv_swapper *swapper, uint32_t worker);
+/** Decide the open outcomes if the engine's counters are new. `now` is a stamp. Called by
+ * gv_swap_review(). */
+void gv_outcomes_settle(const struct gv_swapper *swapper, uint32_t worker, uint32_t now);
 
 #endif
