@@ -9,11 +9,12 @@ from pathlib import Path
 from lib.driver import Driver, check_names
 from lib.load.contenders import DEFAULT, OFF, OURS, RELEASE, ROUND_ROBIN, Contender
 from lib.load.fleets.simulated_gpus import DEFAULT_ENGINE
+from lib.load.plan import Plan
 from lib.load.store import Store
+from lib.load.suites import calibration, suite
 from lib.load.suites import h100 as fixed
-from lib.load.suites import suite
 
-DRIVER = Driver(__doc__, "grapevine")
+DRIVER = Driver(__doc__, "grapevine", "replay")
 
 
 def full_name(name: str) -> str:
@@ -21,6 +22,18 @@ def full_name(name: str) -> str:
     name = f"{DEFAULT}@{name}" if "@" not in name and (RELEASE.fullmatch(name) or "/" in name) else name
     check_names("--contenders", (name.partition("@")[0],), [*OURS] if "@" in name else [*OURS, "smg"])
     return name
+
+
+def measure(
+    choice: suite.Choice, plan: Plan, keep: Path | None, again: bool, report: bool, logs: Path | None = None
+) -> None:
+    store = Store(keep / choice.suite.file if keep else None, takes_invalid=DRIVER.is_short)
+    try:
+        if not report:
+            suite.measure(plan, store, again, logs)
+    finally:
+        suite.print_report(choice, store.records)
+    suite.check_complete(plan.missing(store.records))
 
 
 @DRIVER.part(loads=("dense-15",), contenders=(DEFAULT,), routers=(1,), runs=1, seconds=30)
@@ -43,18 +56,29 @@ def h100(
     --runs repeats each point with the next seeds, --at-once loads run side by side, and --flags go to grapevine.
     --keep saves the points in a folder, such as tools/benchmarks/results, from which the same command resumes.
     --again first drops the named points there, and --report measures nothing. --logs keeps the routers' logs."""
-    check_names("--loads", loads, list(fixed.LOADS))
     table = fixed.suite(engine)
+    check_names("--loads", loads, list(table.loads))
     chosen = [Contender(full_name(name), count) for count in routers for name in contenders]
     choice = suite.Choice(table, [table.loads[name] for name in loads], chosen, range(seed, seed + runs))
-    plan = choice.plan(seconds, flags, min(at_once, len(loads)))
-    store = Store(keep / table.file if keep else None, takes_invalid=DRIVER.is_short)
-    try:
-        if not report:
-            suite.measure(plan, store, again, logs)
-    finally:
-        suite.print_report(choice, store.records)
-    suite.check_complete(plan.missing(store.records))
+    measure(choice, choice.plan(seconds, flags, min(at_once, len(loads))), keep, again, report, logs)
+
+
+@DRIVER.part(loads=("dense-1.3",), runs=1, seconds=20)
+def simulator(
+    loads: tuple[str, ...] = tuple(calibration.LOADS),
+    runs: int = 3,
+    seconds: float = fixed.SECONDS,
+    at_once: int = 6,
+    keep: Path | None = None,
+    again: bool = False,
+    report: bool = False,
+) -> None:
+    """How far `replay lab` is from real vLLM, behind three nodes without and with admission control.
+    --report --keep tools/benchmarks/results compares it with the recorded runs, in seconds."""
+    check_names("--loads", loads, list(calibration.LOADS))
+    chosen = [Contender(name, 3) for name in calibration.CONTENDERS]
+    choice = suite.Choice(calibration.SUITE, [calibration.LOADS[name] for name in loads], chosen, range(1, 1 + runs))
+    measure(choice, choice.plan(seconds, jobs=min(at_once, len(loads))), keep, again, report)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """The fixed loads of `tools/bench load h100`, on real engines with simulated GPUs."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from ..fleets.simulated_gpus import SimulatedGpus
 from ..reports.tables import CACHED, CHATS, FAILED, LONGEST, MEDIAN, PER_MINUTE, RUNS, TAIL, TOKENS, Column, Measure
@@ -20,22 +21,38 @@ AGENTS = Agents(
     pause_s=(1, 5),
     ramp_s=30,
 )
-LONG = Agents(
-    users=0,
-    shared_tokens=3000,
+LONG = replace(
+    AGENTS,
     first_tokens=(30_000, 70_000),
     turn_tokens=(500, 3500),
     output_tokens=(100, 1000),
     turns=(10, 30),
     pause_s=(1, 10),
-    ramp_s=30,
 )
+TOOLS = Agents(0, 8000, (4000, 12_000), (100, 900), (30, 150), turns=(15, 40), pause_s=(0.5, 2), ramp_s=30)
+RESEARCH = Agents(0, 1000, (15_000, 45_000), (1000, 3000), (150, 450), turns=(5, 12), pause_s=(2, 8), ramp_s=30)
+
+
+class ByRank(Crowd):
+    node_flags = (*Crowd.node_flags, "--dp-aware")
+
+
+Loads = Mapping[str, tuple[tuple[str, ...], int, Crowd]]
 # By name: the profile of each engine, the number of agents, and what they send. A Crowd also takes Chats.
-LOADS = {
+LOADS: Loads = {
     "dense-15": (("dense", "dense"), 15, Crowd("h100-agents", AGENTS)),
     "dense-42": (("dense", "dense"), 42, Crowd("h100-agents", AGENTS)),
     "moe-60": (("moe",), 60, Crowd("h100-long", LONG)),
     "ranks-30": (("ranks",), 30, Crowd("h100-agents", AGENTS)),
+}
+# The simulator was not fitted to these. A name ends with the sum of the agents' contexts, as a multiple of the caches.
+UNFITTED: Loads = {
+    "dense-0.7": (("dense", "dense"), 26, Crowd("h100-tools", TOOLS)),
+    "dense-1.3": (("dense",), 24, Crowd("h100-tools", TOOLS)),
+    "dense-4": (("dense", "dense"), 62, Crowd("h100-research", RESEARCH)),
+    "moe-2": (("moe",), 112, Crowd("h100-research", RESEARCH)),
+    "ranks-0.7": (("ranks",), 52, Crowd("h100-research", RESEARCH)),
+    "dp-aware-1.3": (("ranks",), 96, ByRank("h100-research-by-rank", RESEARCH)),
 }
 
 
@@ -43,15 +60,17 @@ def _lost_percent(runs: Sequence[Record]) -> str:
     return f"{max(each.validity.lost_share for each in runs if each.validity) * 100:.1f}"
 
 
+def loads_of(table: Loads, engine: str) -> dict[str, Load]:
+    return {
+        name: Load(name, crowd, agents, SimulatedGpus(profiles, engine))
+        for name, (profiles, agents, crowd) in table.items()
+    }
+
+
 def suite(engine: str) -> Suite:
-    """A further column is a title and a function of a cell's runs. Their `point` tells what to compute beside them."""
     columns: list[Column | Measure] = []
     for measure in (PER_MINUTE, TOKENS, CACHED, MEDIAN, TAIL, LONGEST):
         columns += [measure, measure.spread("spread")]
     columns += CHATS if any(crowd.chats for _, _, crowd in LOADS.values()) else ()
     columns += [FAILED, RUNS, Column("GPUs waited, %", _lost_percent)]
-    loads = {
-        name: Load(name, crowd, agents, SimulatedGpus(profiles, engine))
-        for name, (profiles, agents, crowd) in LOADS.items()
-    }
-    return Suite("h100.jsonl", loads, columns, SECONDS)
+    return Suite("h100.jsonl", loads_of(LOADS, engine), columns, SECONDS)
