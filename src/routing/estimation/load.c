@@ -134,6 +134,19 @@ static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker
             report->usage_permille * (running + 2) > 1000 * running);
 }
 
+/* Has the engine spent most of the time between two reports on prefill? Its own counter also shows
+ * the prompts that were expected to be cached, and so were never counted as queued. The interval
+ * before counts too, because two nodes may poll during one prefill. */
+static bool was_prefilling(struct gv_load_table *table, uint32_t worker,
+                           const struct gv_load_report *last, const struct gv_load_report *next)
+{
+    uint32_t tokens = next->prefilled_tokens - last->prefilled_tokens;
+    double prefill_ms = tokens * gv_load_belief(table, worker).bytes_per_token /
+                        gv_load_prefill_speed(table, worker);
+    bool is_busy = last->at_ms > 0 && 2 * prefill_ms > (double)(next->at_ms - last->at_ms);
+    return atomic_exchange(&cell_at(table, worker)->batch.was_prefilling, is_busy) || is_busy;
+}
+
 /* The mesh thread and the health check may both store a report. If they do so at the same time,
  * the members may be mixed until the next poll, which does no harm. */
 void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_load_report *report)
@@ -149,7 +162,8 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
                    next.waiting == last.waiting;
     if (!is_copy) {
         gv_batch_limit_observe(table, worker, next.running, next.waiting,
-                               waits_for_prompts(table, worker, report));
+                               was_prefilling(table, worker, &last, report) ||
+                                   waits_for_prompts(table, worker, report));
     }
     next.usage_permille = next.usage_permille <= 1000 ? next.usage_permille : GV_LOAD_USAGE_UNKNOWN;
     GV_PUBLISH(line_at(table, worker)->report, &next);

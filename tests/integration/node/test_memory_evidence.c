@@ -46,13 +46,9 @@ static void sessions_that_fit_a_store_of_unknown_size_neither_wait_nor_ask_for_e
     end_sessions();
 }
 
-/* The engine can run all requests at once. If its memory held some back, nodes could take that for
- * a batch limit, and count every wait as one for a slot. */
 static void all_nodes_back_off_from_an_engine_that_misses_under_any_limit(void)
 {
-    gv_world_start_three(
-        &world, 1,
-        ARGS(VLLM, "--told-tokens", "120000", "--kv-tokens", "1000000", "--capacity-tokens", "16"));
+    gv_world_start_three(&world, 1, ARGS(VLLM, "--kv-tokens", "120000", "--capacity-tokens", "16"));
     begin_sessions(12, 14000, 200);
     while (!gv_process_has_said(&world.nodes[0].process, "admission.backoff")) {
         play_a_second();

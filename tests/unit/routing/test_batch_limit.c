@@ -64,6 +64,28 @@ static void reports_correct_any_prior_in_both_directions(void)
     gv_load_free(table);
 }
 
+/* The nodes expect hits, so they count no queued bytes while the engine computes every prompt. */
+static void a_queue_behind_unexpected_prefills_proves_no_limit(void)
+{
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
+    double tokens_per_ms = gv_load_prefill_speed(table, 0) / GV_LOAD_BYTES_PER_TOKEN;
+    for (uint32_t i = 0; i < 60; i++) {
+        uint32_t interval_ms = 100u << i % 6, percent = 5 + i / 6 * 10;
+        struct gv_load_report report = {
+            .running = 1 + i % 4, .waiting = 8, .prefilled_tokens = UINT32_MAX - 1000 * i};
+        gv_load_reset(table, 0);
+        for (int poll = 0; poll < 5; poll++) {
+            report.at_ms += interval_ms;
+            report.prefilled_tokens += (uint32_t)(tokens_per_ms * interval_ms * percent / 100);
+            gv_load_hear(table, 0, &report);
+        }
+        report.at_ms += 1; /* another node's poll */
+        gv_load_hear(table, 0, &report);
+        CU_ASSERT_EQUAL(gv_batch_limit_of(table, 0).is_firm, percent < 50);
+    }
+    gv_load_free(table);
+}
+
 static void full_memory_limits_the_batch_only_until_a_larger_one_runs(void)
 {
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
@@ -155,5 +177,6 @@ GV_SUITE("routing/batch_limit", GV_CASE(streams_refute_a_queue_that_every_poll_f
          GV_CASE(a_queue_that_two_reports_show_by_chance_leaves_no_limit),
          GV_CASE(the_engine_outranks_the_operator_who_outranks_the_peers),
          GV_CASE(reports_correct_any_prior_in_both_directions),
+         GV_CASE(a_queue_behind_unexpected_prefills_proves_no_limit),
          GV_CASE(full_memory_limits_the_batch_only_until_a_larger_one_runs),
          GV_CASE(the_limit_of_another_node_is_adopted_once_unless_it_is_refuted))
