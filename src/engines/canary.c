@@ -15,29 +15,29 @@
 
 static void on_answer(void *owner, const struct gv_http_call_response *response);
 
-/* The caller frees the text. NULL: out of memory. */
-static char *write_body(const struct gv_engine_canary *row, const struct gv_worker *worker,
-                        int rank)
+char *gv_canary_write_body(const struct gv_fixed_sample *sample, const struct gv_worker *worker,
+                           json_t *rank)
 {
-    json_t *json = json_loads(row->sample->body, 0, NULL);
+    json_t *json = json_loads(sample->body, 0, NULL);
     if (worker->model_count > 0) {
         json_object_set_new(json, "model", json_string(worker->models[0]));
     }
-    if (rank >= 0 && gv_engine_find(worker->runtime)->takes_rank_field) {
-        json_object_set_new(json, "routed_dp_rank", json_integer(rank));
-        json_object_set_new(json, "data_parallel_rank", json_integer(rank));
+    if (rank != NULL && gv_engine_find(worker->runtime)->takes_rank_field) {
+        json_object_set(json, "routed_dp_rank", rank);
+        json_object_set(json, "data_parallel_rank", rank);
     }
+    json_decref(rank);
     char *text = json_dumps(json, JSON_COMPACT);
     json_decref(json);
     return text;
 }
 
 /* Send the first canary from `row` on that suits the worker. Returns whether one was sent. */
-static bool send_from(struct gv_health_check *check, const struct gv_worker *worker,
+static bool send_from(struct gv_outlier_check *own, const struct gv_worker *worker,
                       const struct gv_engine_canary *row)
 {
-    struct gv_outlier_check *own = &check->outlier_check;
-    int rank = (int)check->endpoint->uri.dp_rank;
+    struct gv_health_check *check = own->check;
+    int rank = (int)own->canary_rank;
     while (row->is_for_rank && !(rank >= 0 && check->info.generates_text)) {
         row += 1;
     }
@@ -53,7 +53,11 @@ static bool send_from(struct gv_health_check *check, const struct gv_worker *wor
         gv_health_check_get(check, worker, row->sample->path,
                             check->probe->shared->config->worker_freeze_ms, on_answer);
     request.headers = &headers;
-    char *body = row->sample->body != NULL ? write_body(row, worker, rank) : NULL;
+    request.owner = own;
+    char *body =
+        row->sample->body != NULL
+            ? gv_canary_write_body(row->sample, worker, rank >= 0 ? json_integer(rank) : NULL)
+            : NULL;
     if (body != NULL) {
         request.method = "POST";
         request.json = gv_slice_text(body);
@@ -74,11 +78,11 @@ static bool is_unsupported(const struct gv_engine_canary *row, uint16_t status)
 
 static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
-    struct gv_health_check *check = owner;
-    struct gv_outlier_check *own = &check->outlier_check;
+    struct gv_outlier_check *own = owner;
+    struct gv_health_check *check = own->check;
     const struct gv_worker *worker = gv_health_check_worker(check);
     if (worker != NULL && is_unsupported(own->canary_row, response->status) &&
-        send_from(check, worker, own->canary_row + 1)) {
+        send_from(own, worker, own->canary_row + 1)) {
         return;
     }
     own->has_canary_passed = response->cause != GV_CAUSE_TIMEOUT && response->status != 503;
@@ -87,14 +91,16 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     }
 }
 
-void gv_canary_send(struct gv_health_check *check, const struct gv_worker *worker)
+void gv_canary_send(struct gv_outlier_check *own, const struct gv_worker *target)
 {
-    struct gv_outlier_check *own = &check->outlier_check;
+    struct gv_health_check *check = own->check;
+    const struct gv_worker *worker = gv_health_check_worker(check);
     uint64_t now_ms = gv_health_check_now_ms(check);
-    if (own->canary != NULL || now_ms < own->canary_due_at_ms) {
+    if (worker == NULL || own->canary != NULL || now_ms < own->canary_due_at_ms) {
         return;
     }
+    own->canary_rank = target->is_rank ? (int32_t)target->rank : check->endpoint->uri.dp_rank;
     own->canary_due_at_ms =
         now_ms + check->probe->shared->config->worker_freeze_ms / GV_FREEZE_POLLS;
-    own->has_canary_passed = !send_from(check, worker, gv_engine_find(worker->runtime)->canaries);
+    own->has_canary_passed = !send_from(own, worker, gv_engine_find(worker->runtime)->canaries);
 }

@@ -72,8 +72,13 @@ static void end_measurements(struct gv_health_check *check)
     check->outlier_check.speed = (struct gv_speed){.slow_ratio = 0};
     const struct gv_residency_report empty = {.at_ms = gv_health_check_now_ms(check),
                                               .is_complete = true};
-    gv_residency_report(check->probe->shared->load, check->index, &empty);
-    gv_measurements_reset(check->probe->shared->load, check->index);
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    GV_EACH_WITH_RANKS(worker, at)
+    {
+        gv_residency_report(check->probe->shared->load, at->index, &empty);
+        gv_measurements_reset(check->probe->shared->load, at->index);
+    }
+    gv_rank_routing_note_restart(check);
 }
 
 void gv_engine_info_follow_watermark(struct gv_health_check *check)
@@ -94,17 +99,20 @@ static void forget_cache(struct gv_health_check *check, const struct gv_worker *
                          uint64_t at_ms, uint64_t wall_ms)
 {
     const struct gv_probe_shared *shared = check->probe->shared;
-    struct gv_operation operation;
+    struct gv_operation operation = {.reason = GV_WATERMARK_RESTARTED};
     bool was_down = check->was_refused || worker->state != GV_WORKER_READY;
     uint64_t oldest_ms = wall_ms - 2 * shared->config->health_interval_ms;
-    if (was_down || at_ms < oldest_ms || at_ms > wall_ms) {
-        gv_tries_forget(shared->tries, "*", check->index, GV_WATERMARK_RESTARTED, wall_ms,
-                        &operation);
-    } else {
-        gv_tries_note_emptied(shared->tries, check->index, at_ms, wall_ms, &operation);
+    GV_EACH_WITH_RANKS(worker, at)
+    {
+        if (was_down || at_ms < oldest_ms || at_ms > wall_ms) {
+            gv_tries_forget(shared->tries, "*", at->index, GV_WATERMARK_RESTARTED, wall_ms,
+                            &operation);
+        } else {
+            gv_tries_note_emptied(shared->tries, at->index, at_ms, wall_ms, &operation);
+        }
+        check->probe->events->publish(check->probe->owner, &operation);
     }
     check->emptied_at = gv_tries_emptied_at(shared->tries, check->index);
-    check->probe->events->publish(check->probe->owner, &operation);
     /* Event: The engine has restarted or lost its KV cache, so its cached prefixes are
      * forgotten. */
     gv_log(GV_LOG_INFO, "worker.forgotten", GV_STR("worker", check->url),
@@ -128,9 +136,13 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
     if (is_known(&check->info.run)) {
         check->last_run = check->info.run;
     }
+}
+
+static void report_run(const struct gv_health_check *check, const struct gv_worker *target)
+{
     bool may_yet_report = !is_known(&check->last_run) && check->slow.call != NULL;
     if (check->probe->events->on_run != NULL && !may_yet_report) {
-        check->probe->events->on_run(check->probe->owner, worker, &check->last_run);
+        check->probe->events->on_run(check->probe->owner, target, &check->last_run);
     }
 }
 
@@ -256,7 +268,11 @@ void gv_engine_info_set_up_residency(struct gv_health_check *check)
     }
     if (check->listing == GV_LISTING_NAMED) {
         struct gv_residency_setup setup = gv_engine_residency(engine, &check->info);
-        gv_residency_set_up(check->probe->shared->load, check->index, &setup);
+        const struct gv_worker *worker = gv_health_check_worker(check);
+        GV_EACH_WITH_RANKS(worker, at)
+        {
+            gv_residency_set_up(check->probe->shared->load, at->index, &setup);
+        }
     }
 }
 
@@ -309,12 +325,18 @@ static void check_bootstrap_port(const struct gv_health_check *check,
     }
 }
 
+/* The data-parallel rank that the check's worker, or one of its `ranks`, is; -1: none. */
+static int32_t rank_of(const struct gv_health_check *check, const struct gv_worker *target)
+{
+    return target->is_rank ? (int32_t)target->rank : check->endpoint->uri.dp_rank;
+}
+
 /* Each rank has a port of its own, so a worker that stands for several cannot be named. */
 static void set_peer_port(const struct gv_health_check *check, const struct gv_worker *worker,
                           struct gv_cache_told *reported)
 {
     const struct gv_probe_shared *shared = check->probe->shared;
-    int32_t rank = check->endpoint->uri.dp_rank;
+    int32_t rank = rank_of(check, worker);
     if (check->info.has_peer_tier && reported->rank_count == 1) {
         reported->peer_port =
             gv_kv_pulls_port(worker, shared->config->kv_pulls,
@@ -324,7 +346,7 @@ static void set_peer_port(const struct gv_health_check *check, const struct gv_w
         gv_engine_cache_told(gv_load_cache(shared->load, worker->index)).peer_port) {
         /* Event: With --kv-pulls, peers pull prefixes from the worker at this port. With port 0
          * they no longer do. */
-        gv_log(GV_LOG_INFO, "worker.kv_pulls", GV_STR("worker", check->url),
+        gv_log(GV_LOG_INFO, "worker.kv_pulls", GV_STR("worker", worker->url),
                GV_UINT("port", reported->peer_port));
     }
 }
@@ -342,14 +364,14 @@ static void update_context(struct gv_health_check *check)
 }
 
 /* An engine states the batch limit of one rank, and the operator that of a whole engine. */
-static void state_batch_limit(const struct gv_health_check *check)
+static void state_batch_limit(const struct gv_health_check *check, const struct gv_worker *target)
 {
     const struct gv_probe_shared *shared = check->probe->shared;
     uint32_t ranks = check->info.dp_size > 1 ? check->info.dp_size : 1;
-    uint32_t workers = check->endpoint->uri.dp_rank >= 0 ? ranks : 1;
-    gv_batch_limit_set_prior(shared->load, check->index, GV_SOURCE_ENGINE,
+    uint32_t workers = rank_of(check, target) >= 0 ? ranks : 1;
+    gv_batch_limit_set_prior(shared->load, target->index, GV_SOURCE_ENGINE,
                              check->info.batch_limit * (ranks / workers));
-    gv_batch_limit_set_prior(shared->load, check->index, GV_SOURCE_OPERATOR,
+    gv_batch_limit_set_prior(shared->load, target->index, GV_SOURCE_OPERATOR,
                              (shared->config->scaling_engine_requests + workers - 1) / workers);
 }
 
@@ -392,18 +414,26 @@ static bool is_contradicted(const struct gv_health_check *check, const struct gv
 
 /* ---- conclusions ---- */
 
+/* Store what the engine says of its cache and batch, for the worker or one of its `ranks`. */
+static void describe_target(const struct gv_health_check *check, const struct gv_worker *target)
+{
+    report_run(check, target);
+    struct gv_cache_told reported =
+        gv_engine_info_cache(&check->info, rank_of(check, target), target->pool);
+    if (!target->is_rank) {
+        check_bootstrap_port(check, target, reported.bootstrap_port);
+    }
+    set_peer_port(check, target, &reported);
+    gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, target->index), &reported);
+    state_batch_limit(check, target);
+}
+
 static void update_registry(struct gv_health_check *check, const struct gv_worker *worker)
 {
     gv_adapter_loading_note_engine(check);
     check_restart(check, worker);
     report_ignored_models(check);
-    struct gv_cache_told reported =
-        gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
-    check_bootstrap_port(check, worker, reported.bootstrap_port);
-    set_peer_port(check, worker, &reported);
-    gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &reported);
-    state_batch_limit(check);
-    gv_engine_info_set_up_residency(check);
+    describe_target(check, worker);
     if (!check->is_described) {
         describe(check, worker);
     } else {
@@ -414,6 +444,12 @@ static void update_registry(struct gv_health_check *check, const struct gv_worke
         }
     }
     update_context(check);
+    gv_rank_routing_apply(check);
+    worker = gv_health_check_worker(check);
+    for (uint32_t i = 0; worker != NULL && i < worker->rank_count; i++) {
+        describe_target(check, &worker->ranks[i]);
+    }
+    gv_engine_info_set_up_residency(check);
 }
 
 void gv_engine_info_apply(struct gv_health_check *check)

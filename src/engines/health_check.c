@@ -81,7 +81,8 @@ static bool is_needed(const struct gv_health_check *check,
     case GV_ENGINE_FOR_RANK_COUNT:
         return info->rank_tokens > 0;
     case GV_ENGINE_FOR_CANARY:
-        return check->endpoint->uri.dp_rank >= 0 && (!info->generates_text || check->was_refused);
+        return (check->endpoint->uri.dp_rank >= 0 || info->dp_size > 1) &&
+               (!info->generates_text || check->was_refused);
     case GV_ENGINE_FOR_RUN:
         /* While the slow question is open, no other path is asked for the run id. It would give the
          * same run a different id, which would look like a restart. */

@@ -32,7 +32,8 @@
  *     ejection.c      takes stalled workers out of service, and reports their recovery
  *     canary.c        asks an engine that shows no progress for one token
  *     views.c         finds a check's worker, and keeps it valid while the registry changes
- *     ranks.c         lets one rank of an engine ask for all of them
+ *     rank_routing.c  gives a worker the data-parallel ranks of its engine
+ *     ranks.c         where ranks are workers of their own, lets one ask for all of them
  *
  * Thread: everything runs on the service loop.
  */
@@ -50,6 +51,7 @@
 #include "grapevine/routing/health/speed.h"
 #include "grapevine/routing/workers/former_views.h"
 #include "grapevine/upstream/http_call.h"
+#include <jansson.h>
 
 #define GV_HEALTH_CHECK_ACTIVE_MAX 128u /* calls in progress; silence.c has as many of its own */
 /* A longer answer is not read. */
@@ -95,8 +97,8 @@ struct gv_load_poll {
     const struct gv_engine *engine; /* whose questions are asked */
     uint32_t question;              /* the one in use, or the last one understood */
     uint32_t attempt_count;         /* questions asked without success in this round */
-    uint32_t in_flight[GV_ENGINE_RANKS_MAX]; /* requests of the cluster when it was asked; by rank,
-                                                or [0] for an engine without ranks */
+    uint32_t in_flight;             /* requests of the cluster at the worker when it was asked */
+    uint32_t in_flight_by_rank[GV_ENGINE_RANKS_MAX];
 };
 
 /* Which names of the engine are one loaded model. */
@@ -120,8 +122,10 @@ struct gv_silence_check {
     struct gv_silence silence;
 };
 
-/* Whether the worker is frozen or slow. */
+/* Whether the worker is frozen or slow, or one of its `ranks` is frozen. */
 struct gv_outlier_check {
+    struct gv_health_check *check;             /* borrowed */
+    int32_t canary_rank;                       /* of the one in progress; -1: it names none */
     struct gv_http_call *canary;               /* NULL: none in progress */
     const struct gv_engine_canary *canary_row; /* of the one in progress */
     uint64_t canary_due_at_ms;
@@ -135,6 +139,20 @@ struct gv_outlier_check {
 struct gv_stall_record {
     uint64_t since_ms; /* 0: there is no stall from which the engine could recover */
     uint64_t ended_at_ms;
+};
+
+/* Whether the node can choose among the data-parallel ranks of the engine. */
+struct gv_rank_check {
+    uint32_t offered_count; /* the engine's ranks, as of the last health check */
+    uint32_t failed_count;  /* the registry has had no room for so many; 0: it had */
+    uint32_t ignored_apis;
+    struct gv_http_call *call;              /* NULL: no test is in progress */
+    const struct gv_engine_rank_test *test; /* the one in progress */
+    bool has_result;                        /* all tests were answered since the engine started */
+    uint64_t due_at_ms;
+    uint64_t pause_ms;
+    struct gv_outlier_check *outliers; /* owned: one for each rank that the worker has */
+    uint32_t outlier_count;
 };
 
 struct gv_health_check {
@@ -195,6 +213,7 @@ struct gv_health_check {
     struct gv_silence_check silence_check;
     struct gv_outlier_check outlier_check;
     struct gv_stall_record stall;
+    struct gv_rank_check ranks;
 };
 
 /* An engine, and when the last byte came from it. */
@@ -439,8 +458,14 @@ void gv_silence_check_tick(struct gv_health_check *check, const struct gv_worker
 /** Call on each tick. Updates the worker's struct gv_outlier, and ejects it if it is frozen. */
 void gv_outlier_check_tick(struct gv_health_check *check);
 
-/** Send a canary, unless one is in flight or has just failed. The worker's kind must have one. */
-void gv_canary_send(struct gv_health_check *check, const struct gv_worker *worker);
+/** Send a canary to `target`, the worker of own->check or one of its ranks, unless one is in flight
+ * or has just failed. The worker's kind must have one. */
+void gv_canary_send(struct gv_outlier_check *own, const struct gv_worker *target);
+
+/** The body of `sample` for the worker, with `rank`, which is moved and may be NULL. The caller
+ * frees it with free(). NULL: out of memory. */
+char *gv_canary_write_body(const struct gv_fixed_sample *sample, const struct gv_worker *worker,
+                           json_t *rank);
 
 /* ---- ejection.c ---- */
 
@@ -453,12 +478,27 @@ struct gv_outlier gv_ejection_judge(struct gv_health_check *check, const struct 
 /** Does `other` serve the base model of `worker`? */
 bool gv_ejection_shares_model(const struct gv_worker *worker, const struct gv_worker *other);
 
+/* ---- rank_routing.c ---- */
+
+/** check->info is complete: take the number of ranks from it, and update the registry. */
+void gv_rank_routing_apply(struct gv_health_check *check);
+
+/** Call on each tick. Follows the options and the cluster, and tests the engine when that is due.
+ */
+void gv_rank_routing_tick(struct gv_health_check *check);
+
+/** Another process may be behind the worker's URL, so it is tested anew. */
+void gv_rank_routing_note_restart(struct gv_health_check *check);
+
+/** Cancel all calls, and free the memory. */
+void gv_rank_routing_end(struct gv_health_check *check);
+
 /* ---- ranks.c ---- */
 
 /** Are these two ranks of one engine? They are neighbours in the registry's view. */
 bool gv_ranks_are_siblings(const struct gv_worker *one, const struct gv_worker *other);
 
-/** The rank in the worker's URL; only for one that has a rank. */
+/** The rank in the URL of a worker or target; only for one that has a rank. */
 uint32_t gv_rank_of(const struct gv_worker *worker);
 
 /** The check that probes the engine for this worker: its own, unless it is a rank. */

@@ -85,7 +85,7 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
 
 /* For a worker that stands for all ranks of its engine. */
 static void report_sum(struct gv_health_check *check, const struct gv_engine_load *loads,
-                       uint32_t rank_count)
+                       uint32_t rank_count, bool names_ranks)
 {
     struct gv_engine_load sum = {.rank = 0};
     uint32_t usage_count = 0;
@@ -95,8 +95,8 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
         sum.used_tokens += loads[i].used_tokens;
         sum.prompt_tokens += loads[i].prompt_tokens;
         sum.generated_tokens += loads[i].generated_tokens;
-        /* This worker's requests name no rank, so counters that omit such requests are useless. */
-        if (!loads[i].counts_only_named) {
+        /* Counters that omit the requests which name no rank are useless if all are such. */
+        if (!loads[i].counts_only_named || names_ranks) {
             sum.queried_tokens += loads[i].queried_tokens;
             sum.cached_tokens += loads[i].cached_tokens;
         }
@@ -107,19 +107,32 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
     }
     sum.has_usage = usage_count > 0;
     sum.usage = usage_count > 0 ? sum.usage / usage_count : 0;
-    report(check, check->index, check->load_poll.in_flight[0], &sum);
+    report(check, check->index, check->load_poll.in_flight, &sum);
 }
 
-/* For workers that are ranks: this one, and those behind it. */
-static void report_ranks(struct gv_health_check *check, const struct gv_engine_load *loads,
-                         uint32_t rank_count)
+/* The ranks that the check polls for, from `own` on: the `ranks` of its worker, or else the workers
+ * that are ranks, this one and those behind it. */
+static struct gv_rank_range polled_ranks(struct gv_health_check *check)
 {
-    struct gv_rank_range ranks = gv_health_check_ranks(check);
+    if (check->endpoint->uri.dp_rank >= 0) {
+        return gv_health_check_ranks(check);
+    }
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    return worker != NULL && worker->rank_count > 0
+               ? (struct gv_rank_range){worker->ranks, worker->ranks,
+                                        worker->ranks + worker->rank_count}
+               : (struct gv_rank_range){.own = NULL};
+}
+
+static void report_ranks(struct gv_health_check *check, struct gv_rank_range ranks,
+                         const struct gv_engine_load *loads, uint32_t rank_count)
+{
     for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
         uint32_t rank = gv_rank_of(at);
         for (uint32_t i = 0; i < rank_count; i++) {
             if (loads[i].rank == (uint64_t)check->info.first_rank + rank) {
-                uint32_t before = rank < GV_ENGINE_RANKS_MAX ? check->load_poll.in_flight[rank] : 0;
+                uint32_t before =
+                    rank < GV_ENGINE_RANKS_MAX ? check->load_poll.in_flight_by_rank[rank] : 0;
                 report(check, at->index, before, &loads[i]);
             }
         }
@@ -140,7 +153,10 @@ static void on_residency(void *owner, const struct gv_http_call_response *respon
     result.loaded.count = check->info.dp_size > 1 ? 0 : result.loaded.count;
     const struct gv_worker *end = check->probe->view->workers + check->probe->view->count;
     for (const struct gv_worker *at = worker; at < end && at->engine == worker->engine; at++) {
-        gv_residency_report(check->probe->shared->load, at->index, &result);
+        GV_EACH_WITH_RANKS(at, each)
+        {
+            gv_residency_report(check->probe->shared->load, each->index, &result);
+        }
     }
 }
 
@@ -198,27 +214,24 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     if (loads[0].seems_asleep) {
         gv_load_suspect(check->probe->shared->load, check->index);
     }
+    struct gv_rank_range ranks = polled_ranks(check);
     if (check->endpoint->uri.dp_rank < 0) {
-        report_sum(check, loads, rank_count);
-    } else {
-        report_ranks(check, loads, rank_count);
+        report_sum(check, loads, rank_count, ranks.own != NULL);
     }
+    report_ranks(check, ranks, loads, rank_count);
 }
 
 /* Note what the cluster has in flight there before the poll. */
 static void note_in_flight(struct gv_health_check *check)
 {
     struct gv_load_poll *poll = &check->load_poll;
-    memset(poll->in_flight, 0, sizeof poll->in_flight);
-    if (check->endpoint->uri.dp_rank < 0) {
-        poll->in_flight[0] = in_flight(check, check->index);
-        return;
-    }
-    struct gv_rank_range ranks = gv_health_check_ranks(check);
+    memset(poll->in_flight_by_rank, 0, sizeof poll->in_flight_by_rank);
+    poll->in_flight = in_flight(check, check->index);
+    struct gv_rank_range ranks = polled_ranks(check);
     for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
         uint32_t rank = gv_rank_of(at);
         if (rank < GV_ENGINE_RANKS_MAX) {
-            poll->in_flight[rank] = in_flight(check, at->index);
+            poll->in_flight_by_rank[rank] = in_flight(check, at->index);
         }
     }
 }

@@ -42,10 +42,11 @@ static uint64_t prefill_ms(const struct gv_probe_shared *shared, const struct gv
 
 /* A worker that is out of service for another reason, such as a pause, owes no progress. Nor is the
  * time counted in which this process itself was stopped. */
-static bool is_watched(const struct gv_health_check *check, const struct gv_worker *worker)
+static bool is_watched(const struct gv_outlier_check *own, const struct gv_worker *worker)
 {
+    const struct gv_health_check *check = own->check;
     const struct gv_probe_shared *shared = check->probe->shared;
-    const struct gv_freeze *freeze = &check->outlier_check.freeze;
+    const struct gv_freeze *freeze = &own->freeze;
     if (shared->config->worker_freeze_ms == 0 || worker->health.is_off ||
         gv_engine_find(worker->runtime)->canaries == NULL) {
         return false;
@@ -67,11 +68,12 @@ static uint32_t counters_of(const struct gv_worker *worker, const struct gv_load
                                                    : report->progress;
 }
 
-static void watch_progress(struct gv_health_check *check, const struct gv_worker *worker,
+/* `worker` may also be a rank. */
+static void watch_progress(struct gv_outlier_check *own, const struct gv_worker *worker,
                            const struct gv_load_report *report, uint64_t now_ms)
 {
+    struct gv_health_check *check = own->check;
     const struct gv_probe_shared *shared = check->probe->shared;
-    struct gv_outlier_check *own = &check->outlier_check;
     uint64_t limit_ms = shared->config->worker_freeze_ms;
     struct gv_load load = gv_load_get(shared->load, worker->index);
     struct gv_freeze_facts facts = {
@@ -84,13 +86,13 @@ static void watch_progress(struct gv_health_check *check, const struct gv_worker
     if (!facts.has_requests && own->freeze.since_ms == 0) {
         return;
     }
-    if (is_watched(check, worker)) {
+    if (is_watched(own, worker)) {
         gv_freeze_step(&own->freeze, &facts, limit_ms, now_ms);
     } else {
         own->freeze = (struct gv_freeze){.since_ms = 0};
     }
     if (own->freeze.is_suspect) {
-        gv_canary_send(check, worker);
+        gv_canary_send(own, worker);
     } else {
         gv_http_call_cancel(own->canary);
     }
@@ -103,6 +105,28 @@ static void watch_progress(struct gv_health_check *check, const struct gv_worker
     uint64_t poll_at_ms = gv_freeze_poll_at_ms(&own->freeze, limit_ms);
     if (now_ms >= poll_at_ms && report->at_ms > 0 && !seems_busy) {
         gv_load_poll_hurry(check, poll_at_ms, limit_ms / GV_FREEZE_POLLS);
+    }
+}
+
+/* A frozen rank is ejected while its engine computes at others. Where all ranks have stopped, as
+ * those of a mixture-of-experts model do together, the worker as a whole is frozen instead. */
+static void watch_rank(struct gv_outlier_check *own, const struct gv_worker *rank, uint64_t now_ms)
+{
+    struct gv_load_table *load = own->check->probe->shared->load;
+    struct gv_load_report report = {.at_ms = 0};
+    (void)gv_load_heard(load, rank->index, &report);
+    watch_progress(own, rank, &report, now_ms);
+    struct gv_outlier before = gv_outlier_get(load, rank->index);
+    bool is_out = own->freeze.is_frozen &&
+                  (before.is_ejected || !own->check->outlier_check.freeze.is_suspect);
+    if (is_out != before.is_ejected) {
+        gv_outlier_set(load, rank->index,
+                       (struct gv_outlier){.is_frozen = is_out, .is_ejected = is_out});
+        /* Event: One data-parallel rank of an engine computes nothing, and the others get its
+         * requests, or (`on` is false) that has ended. */
+        gv_log(is_out ? GV_LOG_WARN : GV_LOG_INFO, "worker.rank_frozen",
+               GV_STR("worker", own->check->url), GV_UINT("rank", rank->rank),
+               GV_FLAG("on", is_out));
     }
 }
 
@@ -199,7 +223,10 @@ void gv_outlier_check_tick(struct gv_health_check *check)
     uint64_t now_ms = gv_health_check_now_ms(check);
     struct gv_load_report report = {.at_ms = 0};
     (void)gv_load_heard(load, worker->index, &report);
-    watch_progress(check, worker, &report, now_ms);
+    watch_progress(&check->outlier_check, worker, &report, now_ms);
+    for (uint32_t i = 0; i < worker->rank_count && i < check->ranks.outlier_count; i++) {
+        watch_rank(&check->ranks.outliers[i], &worker->ranks[i], now_ms);
+    }
     watch_speed(check, worker, &report, now_ms);
     struct gv_outlier before = gv_outlier_get(load, worker->index);
     struct gv_outlier after = gv_ejection_judge(check, worker);

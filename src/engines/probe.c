@@ -30,6 +30,7 @@ static void free_check(struct gv_health_check *check)
     gv_http_call_cancel(check->silence_check.call);
     gv_http_call_cancel(check->outlier_check.canary);
     gv_adapter_loading_cancel(check);
+    gv_rank_routing_end(check);
     gv_engine_info_clear_models(&check->info);
     gv_mem_free(GV_MEM_REGISTRY, check);
 }
@@ -42,11 +43,15 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
         return NULL;
     }
     check->probe = probe;
+    check->outlier_check.check = check;
     check->ready_reason = "";
     check->index = worker->index;
     /* A drained worker is not checked, and engines are usually drained for a restart. */
     if (probe->had_check[worker->index]) {
-        gv_measurements_reset(probe->shared->load, worker->index);
+        GV_EACH_WITH_RANKS(worker, at)
+        {
+            gv_measurements_reset(probe->shared->load, at->index);
+        }
     }
     check->has_had_opinion = probe->had_check[worker->index];
     probe->had_check[worker->index] = true;
@@ -81,6 +86,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
     gv_health_check_follow_registration(check, worker);
     gv_health_check_follow_veto(check, worker);
     gv_engine_info_follow_watermark(check);
+    gv_rank_routing_tick(check);
     gv_health_check_tick(check);
     worker = gv_health_check_worker(check);
     if (worker != NULL) {
@@ -113,8 +119,11 @@ static bool tick_all(struct gv_probe *probe, const struct gv_registry_view *view
         struct gv_health_check *check = probe->by_index[worker->index];
         if (worker->state == GV_WORKER_DRAINING ||
             (check != NULL && strcmp(check->url, worker->url) != 0)) {
-            gv_outlier_set(probe->shared->load, worker->index,
-                           (struct gv_outlier){.slow_ratio = 0});
+            GV_EACH_WITH_RANKS(worker, at)
+            {
+                gv_outlier_set(probe->shared->load, at->index,
+                               (struct gv_outlier){.slow_ratio = 0});
+            }
             continue; /* its check is freed, so that it starts anew when it is needed again */
         }
         if (check == NULL) {

@@ -21,7 +21,7 @@ static struct gv_cache_events summarise(const struct gv_kv_follower *follower,
     const struct gv_kv_stream *stream = &follower->stream;
     struct gv_cache_events events = {.state = GV_EVENTS_DECISIVE,
                                      .heard_at_ms = stream->heard_at_ms};
-    /* Without --dp-aware, the first rank is a sample of all. */
+    /* Where the engine chooses among its ranks, the first is a sample of all. */
     uint32_t rank_count = told.rank_count > 1 ? told.rank_count : 1;
     for (enum gv_tier tier = GV_TIER_DEVICE; tier < GV_TIER_COUNT; tier++) {
         events.tokens[tier] = gv_kv_blocks_tokens(&stream->blocks, tier) * rank_count;

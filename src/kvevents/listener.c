@@ -52,6 +52,7 @@ static bool find_address(const struct gv_kv_listener *listener, const struct gv_
     if (gv_uri_parse(gv_worker_own_url(worker, loopback), &uri) != GV_OK) {
         return false;
     }
+    uri.dp_rank = worker->is_rank ? (int32_t)worker->rank : uri.dp_rank;
     struct gv_cache_told told =
         gv_engine_cache_told(gv_load_cache(listener->options.load, worker->index));
     struct gv_kv_ports ports =
@@ -103,6 +104,28 @@ static bool is_same(const struct follower *follower, const struct gv_worker *wor
            present->replay_port == address->replay_port;
 }
 
+/* One node listens to all ranks of the worker at `url`. */
+static void update_follower(struct gv_kv_listener *listener, const struct gv_worker *target,
+                            const char *url)
+{
+    const struct gv_kv_listener_options *options = &listener->options;
+    struct gv_kv_address address;
+    if (!find_address(listener, target, &address) || !options->is_chosen(options->owner, url)) {
+        return;
+    }
+    struct follower *present = listener->followers[target->index];
+    if (present != NULL && !is_same(present, target, &address)) {
+        stop_following(listener, target->index);
+        present = NULL;
+    }
+    if (present == NULL) {
+        follow(listener, target, &address);
+    }
+    if (listener->followers[target->index] != NULL) {
+        listener->followers[target->index]->is_wanted = true;
+    }
+}
+
 static void update_followers(struct gv_kv_listener *listener)
 {
     const struct gv_kv_listener_options *options = &listener->options;
@@ -113,22 +136,9 @@ static void update_followers(struct gv_kv_listener *listener)
         }
     }
     for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        struct gv_kv_address address;
-        if (!find_address(listener, worker, &address) ||
-            !options->is_chosen(options->owner, worker->url)) {
-            continue;
-        }
-        struct follower *present = listener->followers[worker->index];
-        if (present != NULL && !is_same(present, worker, &address)) {
-            stop_following(listener, worker->index);
-            present = NULL;
-        }
-        if (present == NULL) {
-            follow(listener, worker, &address);
-        }
-        if (listener->followers[worker->index] != NULL) {
-            listener->followers[worker->index]->is_wanted = true;
+        GV_EACH_TARGET(&view->workers[i], target)
+        {
+            update_follower(listener, target, view->workers[i].url);
         }
     }
     gv_registry_release(options->registry, view);

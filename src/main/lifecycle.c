@@ -140,6 +140,18 @@ static void on_ranks(void *owner, const struct gv_worker *worker, uint32_t count
     }
 }
 
+static enum gv_rank_routing get_rank_routing(void *owner, const struct gv_worker *worker)
+{
+    struct gv_node *node = owner;
+    if (!gv_config_routes_to_ranks(node->config)) {
+        return GV_RANK_ROUTING_OFF;
+    }
+    if (!gv_policy_uses_prefix(node->policies[worker->pool]) && node->keyed[worker->pool] == NULL) {
+        return GV_RANK_ROUTING_POLICY;
+    }
+    return gv_mesh_routes_to_ranks(node->mesh) ? GV_RANK_ROUTING_ON : GV_RANK_ROUTING_CLUSTER;
+}
+
 static void on_run(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run)
 {
     struct gv_node *node = owner;
@@ -172,6 +184,7 @@ const struct gv_probe_events gv_node_probe_events = {.get_turns = get_turns,
                                                      .is_ready_at_its_host = is_ready_at_its_host,
                                                      .on_opinion = on_opinion,
                                                      .on_ranks = on_ranks,
+                                                     .get_rank_routing = get_rank_routing,
                                                      .on_run = on_run,
                                                      .publish = publish};
 

@@ -289,6 +289,7 @@ enum gv_err gv_mesh_open(struct gv_loop *loop, const struct gv_mesh_options *opt
     gv_announcement_init(made);
     gv_listers_init(made);
     gv_node_hosts_init(made);
+    gv_rank_sync_init(made);
     enum gv_err err = gv_view_open(made);
     if (err == GV_OK) {
         err = gv_keys_open(made);
@@ -346,6 +347,7 @@ void gv_mesh_close(struct gv_mesh *mesh)
     gv_worker_records_free(mesh);
     gv_listed_workers_free(mesh);
     gv_loopback_workers_free(mesh);
+    gv_rank_sync_deinit(mesh);
     gv_node_hosts_deinit(mesh);
     gv_listers_deinit(mesh);
     gv_view_free(mesh);

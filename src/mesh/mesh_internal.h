@@ -71,6 +71,7 @@
 #include "mesh/sync/loopback_workers.h"
 #include "mesh/sync/lost_operations.h"
 #include "mesh/sync/node_hosts.h"
+#include "mesh/sync/rank_sync.h"
 
 #define GV_MESH_REMOTE_MAX 262144 /* (node, worker) pairs of loads, and of opinions */
 
@@ -595,6 +596,7 @@ struct gv_mesh {
     struct gv_operation_reader apply;
     struct gv_listed_workers listed_workers;
     struct gv_listers listers;
+    struct gv_rank_sync rank_sync;
     struct gv_loopback_workers loopback_workers;
     struct gv_node_hosts hosts;
     struct gv_worker_records worker_records;

@@ -40,6 +40,14 @@ enum gv_pair_use {
     GV_PAIR_USE_BOTH      /* by a pair */
 };
 
+/* The groups of APIs in which an engine either takes the choice of a data-parallel rank, or ignores
+ * it. Each is a bit. In other APIs, the engine chooses. */
+enum gv_rank_api {
+    GV_RANK_API_COMPLETIONS = 1, /* with chat, and the engines' own APIs for generation */
+    GV_RANK_API_RESPONSES = 2,
+    GV_RANK_API_MESSAGES = 4
+};
+
 /* Limit of responses, in bytes: A response or event that the node buffers in order to rewrite it.
  * Beyond: The response fails. */
 #define GV_API_REWRITTEN_BYTES_MAX (64u * 1024 * 1024)
@@ -69,6 +77,7 @@ struct gv_api_spec {
     uint8_t
         samples; /* the GV_SAMPLES() of request_size.h that an engine may honor at all its paths */
     enum gv_pair_use pair_use;
+    enum gv_rank_api rank_api; /* 0: it is in no group */
     bool takes_rid;       /* SGLang accepts "rid" here, the id by which a request can be aborted */
     bool takes_kv_source; /* vLLM accepts a peer to pull from here; see pull.h */
     const char *alternate_engine; /* a kind of engine that needs `alternate_path`, or NULL */

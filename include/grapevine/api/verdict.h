@@ -22,6 +22,7 @@ enum gv_verdict_kind {
     GV_VERDICT_REJECTED,  /* the request is at fault */
     GV_VERDICT_NOT_FOUND, /* this worker lacks the model or the path; another may have it */
     GV_VERDICT_TOO_LONG,  /* the request exceeds this worker's context; another may fit it */
+    GV_VERDICT_NO_RANK,   /* the engine lacks the data-parallel rank that the request names */
     GV_VERDICT_FAILED,    /* the engine is at fault */
     GV_VERDICT_STOPPED,   /* the engine has died, or is shutting down */
     GV_VERDICT_ABORTED    /* the engine has ended the answer early, on request */

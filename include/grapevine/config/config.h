@@ -116,4 +116,10 @@ bool gv_config_selects_workers(const struct gv_config *config);
 /** Are other nodes looked for, by --seeds or --router-selector? */
 bool gv_config_has_seeds(const struct gv_config *config);
 
+/** May the node choose among the data-parallel ranks of a worker? With --dp-aware none has any. */
+static inline bool gv_config_routes_to_ranks(const struct gv_config *config)
+{
+    return config->rank_routing && !config->dp_aware;
+}
+
 #endif

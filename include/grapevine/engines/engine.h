@@ -39,7 +39,7 @@ enum gv_engine_need {
     GV_ENGINE_UNLESS_UNDERSTOOD, /* the answer to the question before it was not understood */
     GV_ENGINE_FOR_MODELS,        /* no model is known yet */
     GV_ENGINE_FOR_RANK_COUNT,    /* one rank's capacity is known, so the ranks must be counted */
-    GV_ENGINE_FOR_CANARY,        /* the worker is a rank, and not known to generate text */
+    GV_ENGINE_FOR_CANARY,        /* the engine has ranks, and is not known to generate text */
     /* Neither a run id nor an uptime is known yet, and asking will not keep an idle engine
      * awake. */
     GV_ENGINE_FOR_RUN,
@@ -68,6 +68,15 @@ struct gv_engine_load_question {
 struct gv_engine_canary {
     const struct gv_fixed_sample *sample; /* see api/sample.h; NULL ends a list */
     bool is_for_rank; /* it is sent only to a rank of an engine that generates text */
+};
+
+/* A request that names an impossible data-parallel rank. If the engine's error is about the rank,
+ * it takes the choice of one in `apis`. */
+struct gv_engine_rank_test {
+    const struct gv_fixed_sample *sample; /* NULL ends a list */
+    const char *header;                   /* the rank in the header, or NULL */
+    const char *field;                    /* the rank in the body, as a string, or NULL */
+    uint32_t apis;                        /* a sum of enum gv_rank_api */
 };
 
 /* The flag of an engine's command line that decides whether it has a feature. */
@@ -109,6 +118,7 @@ struct gv_engine {
     const char *sleep_path; /* the path that reports whether the engine sleeps, or NULL */
     /* The next one is tried if the engine lacks a path. NULL: freezes are not detected. */
     const struct gv_engine_canary *canaries;
+    const struct gv_engine_rank_test *rank_tests; /* NULL: nodes do not choose among its ranks */
     /* A suffix that requests may omit from a model name, such as ":latest". Letter case is then
      * ignored too. NULL if names must match exactly. */
     const char *default_tag;

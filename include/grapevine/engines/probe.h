@@ -56,8 +56,12 @@ struct gv_probe_events {
      * be replaced by one for each. Comes again until that is done. `worker` is borrowed for the
      * call. NULL: workers are not replaced. */
     void (*on_ranks)(void *owner, const struct gv_worker *worker, uint32_t count);
-    /** The engine of `worker` has reported its run, before the worker becomes ready and at later
-     * checks; `run` is all zero if it reports none. Both are borrowed for the call. May be NULL. */
+    /** The engine of `worker` has several ranks: may the node choose among them, or why not? NULL:
+     * it never does. */
+    enum gv_rank_routing (*get_rank_routing)(void *owner, const struct gv_worker *worker);
+    /** The engine of `worker`, which may be a rank, has reported its run, before the worker becomes
+     * ready and at later checks; `run` is all zero if it reports none. Both are borrowed for the
+     * call. May be NULL. */
     void (*on_run)(void *owner, const struct gv_worker *worker, const struct gv_engine_run *run);
     /** Is `worker`, which was given on loopback, ready at the node on its host? May be NULL. */
     bool (*is_ready_at_its_host)(void *owner, const struct gv_worker *worker);

@@ -134,6 +134,9 @@ uint32_t gv_mesh_listers(struct gv_mesh *mesh, const char *url, char (*nodes)[GV
 /** Is a live member of version 0.2.0 or older? Known some seconds after it joins. Any thread. */
 bool gv_mesh_has_old_member(struct gv_mesh *mesh);
 
+/** Do all members route to the data-parallel ranks of workers? */
+bool gv_mesh_routes_to_ranks(struct gv_mesh *mesh);
+
 /** Is the first synchronisation over? Cheap; any thread. */
 bool gv_mesh_is_synced(struct gv_mesh *mesh);
 

@@ -249,10 +249,13 @@ static struct gv_fan_out *ask_all(const struct gv_admin_parts *parts,
 void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
                                 const struct gv_worker *worker)
 {
-    struct gv_operation operation;
-    gv_tries_forget(shared->tries, "*", worker->index, GV_WATERMARK_RESTARTED, gv_clock_wall_ms(),
-                    &operation);
-    shared->events->publish(shared->owner, &operation);
+    GV_EACH_WITH_RANKS(worker, at)
+    {
+        struct gv_operation operation;
+        gv_tries_forget(shared->tries, "*", at->index, GV_WATERMARK_RESTARTED, gv_clock_wall_ms(),
+                        &operation);
+        shared->events->publish(shared->owner, &operation);
+    }
     /* Event: An operator has flushed the worker's KV cache, so all nodes forget its cached
      * prefixes. */
     gv_log(GV_LOG_INFO, "worker.flushed", GV_STR("worker", worker->url));

@@ -27,6 +27,8 @@ static const struct phrase {
     {"maximum allowed length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang */
     {"model's context length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang before 1.0 */
     {"available context size", {GV_VERDICT_TOO_LONG, 400}}, /* llama.cpp */
+    {"data_parallel_rank ", {GV_VERDICT_NO_RANK, 400}},     /* vLLM */
+    {"routed_dp_rank=", {GV_VERDICT_NO_RANK, 400}},         /* SGLang */
     {"too large to process", {GV_VERDICT_REJECTED, 500}},   /* llama.cpp: above its batch size */
     {"has never been loaded", {GV_VERDICT_NOT_FOUND, 400}}, /* SGLang: a LoRA adapter */
     {"LoRA is not enabled", {GV_VERDICT_NOT_FOUND, 400}},   /* SGLang */

@@ -29,6 +29,7 @@ const struct gv_api_spec gv_api_chat = {
     .fields = fields,
     .samples = GV_SAMPLES(N) | GV_SAMPLES(BEST_OF) | GV_SAMPLES(N_CMPL),
     .is_cached = true,
+    .rank_api = GV_RANK_API_COMPLETIONS,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_kv_source = true,
     .takes_rid = true,

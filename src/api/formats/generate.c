@@ -203,6 +203,7 @@ const struct gv_api_spec gv_api_generate = {
     .fields = fields,
     .samples = GV_SAMPLES(NESTED_N) | GV_SAMPLES(BEAM_WIDTH),
     .is_cached = true,
+    .rank_api = GV_RANK_API_COMPLETIONS,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
     .answer = &gv_openai_answer,

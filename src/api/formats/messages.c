@@ -89,6 +89,7 @@ const struct gv_api_spec gv_api_messages = {
     .paths = paths,
     .fields = fields,
     .is_cached = true,
+    .rank_api = GV_RANK_API_MESSAGES,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_kv_source = true,
     .answer = &answer,

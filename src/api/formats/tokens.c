@@ -22,6 +22,7 @@ const struct gv_api_spec gv_api_tokens = {
     .samples = GV_SAMPLES(NESTED_N),
     .passes_other_methods = true, /* for compatibility with version 0.2.0 */
     .is_cached = true,
+    .rank_api = GV_RANK_API_COMPLETIONS,
     .is_model_optional = true,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_kv_source = true,

@@ -421,8 +421,18 @@ static const struct gv_engine_canary canaries[] = {
     {NULL, false},
 };
 
+/* These ranks are no numbers, because older versions do not check the range before they use one.
+ * The Messages API takes a rank only from the header. */
+static const struct gv_engine_rank_test rank_tests[] = {
+    {&gv_sample_completion, .field = "none", .apis = GV_RANK_API_COMPLETIONS},
+    {&gv_sample_response, .field = "none", .apis = GV_RANK_API_RESPONSES},
+    {&gv_sample_completion, .header = "none", .apis = GV_RANK_API_MESSAGES},
+    {.sample = NULL},
+};
+
 const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
+    .rank_tests = rank_tests,
     .has_model_lists = true,
     /* With --stream-response-default-include-usage, SGLang sends token counts unasked. The router
      * cannot detect that setting from an answer. */

@@ -379,8 +379,18 @@ static const struct gv_engine_canary canaries[] = {
     {NULL, false},
 };
 
+/* vLLM ignores a rank that is no number, so these are out of range. Version 0.32 ignores any rank
+ * in the Responses API. */
+static const struct gv_engine_rank_test rank_tests[] = {
+    {&gv_sample_completion, .header = "65535",
+     .apis = GV_RANK_API_COMPLETIONS | GV_RANK_API_MESSAGES},
+    {&gv_sample_response, .header = "65535", .apis = GV_RANK_API_RESPONSES},
+    {.sample = NULL},
+};
+
 const struct gv_engine gv_engine_vllm = {
     .name = "vllm",
+    .rank_tests = rank_tests,
     .more_samples = GV_SAMPLES(NESTED_N), /* a beam search has "n" beams */
     .takes_stream_options = true,
     .takes_response_id = true,

@@ -18,7 +18,7 @@
 
 /* ---- workers ---- */
 
-/* Note since when each index belongs neither to a worker nor to the engine of one. */
+/* Note since when each index belongs to no worker, nor to its engine or its ranks. */
 static void find_idle(struct gv_reclaim *reclaim, const struct gv_registry_view *view, uint32_t end,
                       uint64_t now_ms)
 {
@@ -27,7 +27,10 @@ static void find_idle(struct gv_reclaim *reclaim, const struct gv_registry_view 
             reclaim->idle_since_ms[i] == 0 ? now_ms : reclaim->idle_since_ms[i];
     }
     for (uint32_t i = 0; i < view->count; i++) {
-        reclaim->idle_since_ms[view->workers[i].index] = 0;
+        GV_EACH_WITH_RANKS(&view->workers[i], at)
+        {
+            reclaim->idle_since_ms[at->index] = 0;
+        }
         reclaim->idle_since_ms[view->workers[i].engine] = 0;
     }
     for (uint32_t i = 0; i < gv_providers_model_count(view->providers); i++) {
@@ -182,8 +185,9 @@ static void trim_memory(struct gv_mesh *mesh, uint64_t now_ms)
     if (mesh->gossip != NULL) {
         gv_gossip_compact_shared(mesh->gossip);
     }
-    /* Only this thread assigns indexes, so none from the end on is in use meanwhile. */
+    gv_registry_begin_reclaim(mesh->options.registry); /* no index is assigned meanwhile */
     gv_load_trim(mesh->options.load, gv_registry_index_end(mesh->options.registry));
+    gv_registry_end_reclaim(mesh->options.registry);
     gv_mem_trim();
 }
 
@@ -193,6 +197,7 @@ void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now)
         return;
     }
     mesh->reclaim.looked_at_ms = now.now_ms;
+    gv_registry_begin_reclaim(mesh->options.registry);
     uint32_t end = gv_registry_index_end(mesh->options.registry);
     const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
     find_idle(&mesh->reclaim, view, end, now.now_ms);
@@ -200,6 +205,7 @@ void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now)
     gv_registry_release(mesh->options.registry, view);
     mesh->reclaim.after_ms = choose_delay(mesh, end);
     reclaim_indexes(mesh, end, now);
+    gv_registry_end_reclaim(mesh->options.registry);
     gv_worker_records_expire(mesh, now.now_ms, mesh->reclaim.after_ms);
     trim_memory(mesh, now.now_ms);
     if (mesh->synced) {

@@ -256,18 +256,29 @@ void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t af
     gv_map_shrink(by_url);
 }
 
-void gv_worker_records_forget(struct gv_mesh *mesh, const char *url)
+static void forget_index(struct gv_mesh *mesh, uint32_t index)
 {
-    uint32_t index;
-    if (gv_registry_index(mesh->options.registry, gv_slice_text(url), &index) != GV_OK) {
-        return;
-    }
     struct gv_operation watermark;
     gv_tries_forget(mesh->options.tries, "*", index, GV_WATERMARK_REMOVED, gv_clock_wall_ms(),
                     &watermark);
     if (mesh->enabled) {
         gv_publish_operation(mesh, &watermark);
     }
+}
+
+void gv_worker_records_forget(struct gv_mesh *mesh, const char *url)
+{
+    uint32_t index;
+    if (gv_registry_index(mesh->options.registry, gv_slice_text(url), &index) != GV_OK) {
+        return;
+    }
+    forget_index(mesh, index);
+    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(url));
+    for (uint32_t i = 0; worker != NULL && i < worker->rank_count; i++) {
+        forget_index(mesh, worker->ranks[i].index);
+    }
+    gv_registry_release(mesh->options.registry, view);
 }
 
 /* Does the worker only name what this node has learned from its engine, though its record names no

@@ -1,6 +1,7 @@
 /* billing.c - see billing.h. */
 #include "proxy/finish/billing.h"
 
+#include "proxy/place/leg_ranks.h"
 #include "proxy/read/limits/prompt_estimate.h"
 #include "proxy/relay/filters/token_counts.h"
 
@@ -52,7 +53,8 @@ static bool implies_no_hit(const struct gv_request *request, const struct gv_spe
     const struct gv_leg *first = &request->legs[0];
     return !spent->is_prompt_estimated && !spent->is_output_estimated &&
            request->continuation.count == 0 && first->endpoint != NULL &&
-           gv_load_reports(request->proxy->shared->load, first->worker, request->plan.kind, false);
+           gv_load_reports(request->proxy->shared->load, gv_leg_target(first), request->plan.kind,
+                           false);
 }
 
 struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg *leg,

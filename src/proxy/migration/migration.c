@@ -1,9 +1,11 @@
 /* migration.c - see migration.h. */
 #include "proxy/migration/migration.h"
 
+#include "grapevine/routing/health/outlier.h"
 #include "proxy/continuation/broken_answer.h"
 #include "proxy/migration/stall.h"
 #include "proxy/migration/standby.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/retry/blast_radius.h"
 
@@ -28,8 +30,12 @@ static bool try_move(struct gv_request *request, struct gv_stall stall)
         request->migration.standby == NULL && !gv_continuation_awaits_inquiry(request, stall.leg);
     /* The ranks of an engine often stall together, so another rank is only the second choice. */
     struct gv_retry_event move = plan_move(request, stall, leg->endpoint->engine);
-    if (!move.has_another && keeps_standby && leg->worker != leg->endpoint->engine) {
-        move = plan_move(request, stall, leg->worker);
+    bool has_other_rank =
+        leg->worker != leg->endpoint->engine ||
+        (gv_outlier_get(request->proxy->shared->load, gv_leg_target(leg)).is_ejected &&
+         leg->reservation.has_rank && !request->placing.rank_terms.is_named);
+    if (!move.has_another && keeps_standby && has_other_rank) {
+        move = plan_move(request, stall, gv_leg_target(leg));
     }
     move.keeps_standby = keeps_standby;
     bool moves = gv_retry_may_move(&request->retry, &move) &&

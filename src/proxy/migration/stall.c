@@ -3,6 +3,7 @@
 
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/health/outlier.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/retry/blast_radius.h"
 
 static bool is_quiet(const struct gv_leg *leg, uint64_t now_ms)
@@ -123,8 +124,8 @@ static struct gv_stall judge_leg(const struct gv_request *request, uint32_t i, u
     struct gv_outlier outlier = gv_outlier_get(shared->load, leg->worker);
     /* The last engine of a model is not ejected, but a fallback may take its requests. */
     bool may_fall_back = request->model_plans != NULL && !request->retry.has_begun;
-    if (outlier.is_ejected || (outlier.is_frozen && may_fall_back) ||
-        gv_activity_is_silent(shared->activity, engine)) {
+    if (outlier.is_ejected || gv_outlier_get(shared->load, gv_leg_target(leg)).is_ejected ||
+        (outlier.is_frozen && may_fall_back) || gv_activity_is_silent(shared->activity, engine)) {
         return (struct gv_stall){GV_CAUSE_SILENT, i, true};
     }
     if (is_answering && is_idle_but_alive(request, leg, now_ms)) {

@@ -6,6 +6,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/workers/loopback.h"
 #include "grapevine/upstream/http_call.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/request/request_internal.h"
 #include <stdio.h>
 
@@ -143,14 +144,13 @@ bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **hold
 {
     struct gv_mooncake *mooncake = request->proxy->mooncake;
     const struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
-    const struct gv_uri *uri = &leg->endpoint->uri;
     struct gv_mooncake_query *query = gv_mem_new(GV_MEM_NET, sizeof *query);
     enum gv_err err = query == NULL ? GV_ENOMEM : GV_OK;
     if (err == GV_OK) {
         gv_list_init(&query->link);
         query->request = request;
         query->on_done = on_done;
-        query->rank = uri->dp_rank;
+        query->rank = gv_leg_rank(leg);
         struct gv_worker service = {.index = leg->worker, .engine = leg->worker};
         find_addresses(request, service.url, query->address);
         err = gv_http_client_call(mooncake->client, &(struct gv_http_call_request){

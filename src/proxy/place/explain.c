@@ -8,6 +8,7 @@
 #include "grapevine/proxy/plan_builder.h"
 #include "grapevine/proxy/sender.h"
 #include "proxy/pd/skip_limits.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/place/queue/exemption.h"
 #include "proxy/read/outlining.h"
 #include "proxy/read/stored_response.h"
@@ -37,7 +38,7 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     snprintf(result->key, sizeof result->key, "%s", plan->legs[leg].key);
     if (pick.result == GV_PICK_PLACED || pick.result == GV_PICK_HELD) {
         const struct gv_worker *worker =
-            gv_registry_find_index(explain->view, none.decision.worker);
+            gv_registry_find_index(explain->view, gv_reservation_worker(&none));
         snprintf(result->worker, sizeof result->worker, "%s", worker->url);
         result->context_tokens = gv_placement_context_needed(placement, plan, worker);
     } else if (explain->problem == GV_PROBLEM_NONE || leg == 0) {
@@ -310,6 +311,7 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                        .public_api = gv_public_api_of(&head),
                                        .routing_key = headers.routing_key,
                                        .target = headers.target,
+                                       .ranks = gv_rank_terms_read(api, gv_slice_of(NULL, 0), body),
                                        .now_ms = gv_clock_us() / 1000,
                                        .wall_ms = gv_clock_wall_ms(),
                                        .dry = true};

@@ -13,6 +13,7 @@
 #include "proxy/pd/handover.h"
 #include "proxy/pd/late_side.h"
 #include "proxy/pd/skip_limits.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/place/provider_leg.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
@@ -123,6 +124,11 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
 
 bool gv_legs_may_reuse_worker(const struct gv_request *request, uint32_t index)
 {
+    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+        if (request->legs[i].worker == index && gv_leg_lacks_rank(request, &request->legs[i])) {
+            return true;
+        }
+    }
     return gv_handover_may_reuse_worker(request, index) ||
            gv_continuation_may_reuse_worker(request, index);
 }
@@ -218,6 +224,7 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
         .needs_progress = request->migration.cause != GV_CAUSE_NONE,
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
+        .ranks = gv_rank_terms_of(request),
         .public_api = gv_provider_leg_api(request),
         .allows = request->retry.has_begun ? can_continue
                   : is_restricted(request) ? is_permitted

@@ -2,6 +2,7 @@
 #include "proxy/relay/leg_answer.h"
 
 #include "grapevine/routing/health/outlier.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/relay/abort_check.h"
 
 void gv_leg_begin_answer(struct gv_request *request, struct gv_leg *leg, const struct gv_head *head,
@@ -29,7 +30,7 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
     struct gv_activity *activity = request->proxy->shared->activity;
     gv_activity_note(activity, GV_ACTIVITY_SERVED, leg->endpoint->engine,
                      gv_request_now_ms(request));
-    gv_activity_note(activity, GV_ACTIVITY_SERVED, leg->worker, gv_request_now_ms(request));
+    gv_activity_note(activity, GV_ACTIVITY_SERVED, gv_leg_target(leg), gv_request_now_ms(request));
     if (leg->first_byte_us == 0 && leg->reservation.has_load && leg->reader.has_output) {
         leg->first_byte_us = gv_clock_us() - leg->upstream.sent_us;
         gv_placement_first_output(&request->proxy->placement, &leg->reservation);
@@ -49,6 +50,9 @@ enum gv_err gv_leg_read(struct gv_request *request, struct gv_leg *leg, struct g
     if (err == GV_OK && leg->reader.event_count != earlier_count && leg->reader.has_output &&
         leg->reservation.has_load) {
         gv_outlier_note_tokens(request->proxy->shared->load, leg->worker);
+        if (leg->reservation.has_rank) {
+            gv_outlier_note_tokens(request->proxy->shared->load, gv_leg_target(leg));
+        }
     }
     return err;
 }

@@ -164,6 +164,8 @@ struct gv_placing {
     struct gv_timer *timer; /* owned: wakes the request; NULL until it is needed */
     uint64_t decided_us;    /* when the first search for workers ended; 0: there was none */
     bool has_panicked;      /* an unhealthy worker was tried */
+    bool has_rank_terms;    /* they are read only once some worker has ranks */
+    struct gv_rank_terms rank_terms;
 };
 
 /* Limit of responses: Workers that one request may stall. Beyond: It waits for the first of them to

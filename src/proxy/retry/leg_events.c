@@ -6,6 +6,7 @@
 #include "proxy/migration/stall.h"
 #include "proxy/names/model_choice.h"
 #include "proxy/pd/blame.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/read/upload.h"
 #include "proxy/relay/leg_answer.h"
 #include "proxy/retry/blast_radius.h"
@@ -141,6 +142,9 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
             gv_activity_note(activity, GV_ACTIVITY_REFUSED_MODEL, leg->endpoint->engine,
                              gv_request_now_ms(request));
         }
+    } else if (gv_leg_lacks_rank(request, leg)) {
+        gv_leg_ranks_give_up(request, leg);
+        event->is_unfit = true;
     } else if (verdict.kind == GV_VERDICT_TOO_LONG && is_for_model && worker != NULL) {
         event->is_unfit = true;
         gv_plan_need_longer_context(&request->plan, worker);

@@ -7,14 +7,12 @@
 #include "grapevine/http/writer.h"
 #include "proxy/names/adapters/adapter_spelling.h"
 #include "proxy/names/model_plans.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/read/upload.h"
 #include "proxy/relay/keep_alive.h"
 #include "proxy/send/provider_head.h"
 #include "proxy/telemetry/trace.h"
 #include <stdio.h>
-
-/* Selects a data-parallel rank of an engine. Sent to every kind of engine; most understand it. */
-static const char rank_header[] = "X-Data-Parallel-Rank";
 
 void gv_forwarded_head_begin(struct gv_request *request)
 {
@@ -90,7 +88,7 @@ static enum gv_err append_forwarded(const struct gv_request *request,
         bool is_replaced =
             gv_slice_equal_nocase(name, gv_slice_text("x-request-id")) ||
             (request->trace != NULL && gv_trace_replaces_header(request->trace, name)) ||
-            (has_rank && gv_slice_equal_nocase(name, gv_slice_text(rank_header))) ||
+            (has_rank && gv_slice_equal_nocase(name, gv_slice_text(GV_RANK_HEADER))) ||
             (needs_plain_answer && gv_slice_equal_nocase(name, gv_slice_text("accept-encoding"))) ||
             (is_unpacked && gv_slice_equal_nocase(name, gv_slice_text("content-encoding"))) ||
             gv_steering_has_header(request->client->steering, name) ||
@@ -122,7 +120,7 @@ static enum gv_err append_own(const struct gv_request *request, const struct gv_
     if (err == GV_OK && rank >= 0) {
         char value[16];
         snprintf(value, sizeof value, "%d", (int)rank);
-        err = gv_writer_header(out, gv_slice_text(rank_header), gv_slice_text(value));
+        err = gv_writer_header(out, gv_slice_text(GV_RANK_HEADER), gv_slice_text(value));
     }
     return err;
 }
@@ -149,10 +147,10 @@ enum gv_err gv_forwarded_head_write(struct gv_request *request, struct gv_leg *l
     gv_buf_clear(&leg->head);
     enum gv_err err = append_request_line(request, worker, uri, NULL, &leg->head);
     if (err == GV_OK) {
-        err = append_forwarded(request, worker, uri->dp_rank >= 0, &leg->head);
+        err = append_forwarded(request, worker, gv_leg_rank(leg) >= 0, &leg->head);
     }
     if (err == GV_OK) {
-        err = append_own(request, worker, uri->dp_rank, &leg->head);
+        err = append_own(request, worker, gv_leg_rank(leg), &leg->head);
     }
     if (err == GV_OK && request->trace != NULL) {
         err = gv_trace_append_header(request, leg);

@@ -5,6 +5,7 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/workers/loopback.h"
 #include "proxy/pd/handover.h"
+#include "proxy/place/leg_ranks.h"
 
 GV_METRIC(pulls_family, COUNTER, "gv_kv_pulls_total",
           "Attempts that named a peer to pull a prefix from, or could have.", .labels = {"kind"},
@@ -23,7 +24,7 @@ void gv_pulling_choose(struct gv_request *request, struct gv_decision *decision)
     struct gv_leg *leg = &request->legs[0];
     struct gv_kv_pull pull = {.kind = GV_PULL_NONE};
     leg->pull = pull;
-    if (gv_store_of(proxy->placement.load, leg->worker).kind != GV_STORE_PEERS) {
+    if (gv_store_of(proxy->placement.load, gv_leg_target(leg)).kind != GV_STORE_PEERS) {
         return;
     }
     if (gv_api_get(request->client->api)->takes_kv_source &&

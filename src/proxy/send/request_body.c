@@ -11,6 +11,7 @@
 #include "proxy/names/adapters/adapter_spelling.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/send/provider_fields.h"
 #include "proxy/send/pulling.h"
 #include <inttypes.h>
@@ -38,11 +39,6 @@ static bool can_join(const struct gv_request *request, const struct additions *a
 {
     return !additions->replaces && !request->prompt.has_router_fields &&
            request->plan.batch_size == 0;
-}
-
-static int32_t rank_of(const struct gv_leg *leg)
-{
-    return leg->endpoint->uri.dp_rank;
 }
 
 static void add_rank(struct additions *additions, uint32_t place, const char *name, int32_t rank)
@@ -157,8 +153,8 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     if (engine->takes_rank_field && !is_opaque) {
         /* New versions of SGLang read the first name and old versions the second. Each ignores the
          * name that it does not know, so both are sent. */
-        add_rank(&additions, 0, "routed_dp_rank", rank_of(leg));
-        add_rank(&additions, 1, "data_parallel_rank", rank_of(leg));
+        add_rank(&additions, 0, "routed_dp_rank", gv_leg_rank(leg));
+        add_rank(&additions, 1, "data_parallel_rank", gv_leg_rank(leg));
     }
     bool wanted = additions.count > spelled_count || request->proxy->shared->config->abort_requests;
     if (wanted && takes_rid(request, engine)) {
@@ -182,11 +178,9 @@ static enum gv_err make_pair_leg(struct gv_request *request, uint32_t i,
     struct gv_leg *leg = &request->legs[i];
     struct gv_buf *out = &leg->added;
     struct additions additions = {.count = 0};
-    int32_t prefill_rank = rank_of(&request->legs[GV_LEG_PREFILL]);
-    if (i == GV_LEG_DECODE) {
-        add_rank(&additions, 1, "disagg_prefill_dp_rank", prefill_rank);
-    }
-    add_rank(&additions, 0, "routed_dp_rank", rank_of(leg));
+    /* The prefill worker needs this too, or it insists on the rank that follows from the room. */
+    add_rank(&additions, 1, "disagg_prefill_dp_rank", gv_leg_rank(&request->legs[GV_LEG_PREFILL]));
+    add_rank(&additions, 0, "routed_dp_rank", gv_leg_rank(leg));
     if (takes_rid(request, engine)) {
         add_rid(request, leg, &additions);
     }
@@ -209,6 +203,11 @@ static enum gv_err make_pair(struct gv_request *request, const struct gv_worker 
         return GV_ENOMEM;
     }
     gv_random_bytes(rooms, count * sizeof *rooms);
+    /* Older versions of SGLang find the prefill rank only as the room modulo their number. */
+    uint64_t ranks = prefill->reservation.has_rank ? workers[GV_LEG_PREFILL]->rank_count : 0;
+    for (uint32_t i = 0; i < count && ranks > 0; i++) {
+        rooms[i] = rooms[i] % (GV_PAIR_ROOM_MASK / ranks) * ranks + prefill->reservation.rank;
+    }
     char host[GV_WORKER_URL_MAX];
     gv_worker_host_for(workers[GV_LEG_PREFILL], workers[GV_LEG_DECODE]->url, host);
     struct gv_pair_bootstrap bootstrap = {
@@ -221,7 +220,7 @@ static enum gv_err make_pair(struct gv_request *request, const struct gv_worker 
     };
     const struct gv_engine *engines[2] = {gv_engine_find(workers[0]->runtime),
                                           gv_engine_find(workers[1]->runtime)};
-    bool same = rank_of(prefill) < 0 && rank_of(decode) < 0 &&
+    bool same = gv_leg_rank(prefill) < 0 && gv_leg_rank(decode) < 0 &&
                 takes_rid(request, engines[0]) == takes_rid(request, engines[1]);
     enum gv_err err = make_pair_leg(request, GV_LEG_PREFILL, bootstrap, workers[0]);
     if (same) {

@@ -168,6 +168,7 @@ enum gv_outcome gv_access_outcome_of(enum gv_verdict_kind verdict)
     case GV_VERDICT_REJECTED:
     case GV_VERDICT_NOT_FOUND:
     case GV_VERDICT_TOO_LONG:
+    case GV_VERDICT_NO_RANK:
         return GV_OUTCOME_REJECTED;
     case GV_VERDICT_FAILED:
     case GV_VERDICT_STOPPED:

@@ -2,6 +2,7 @@
 #include "routing/admission/swap_accounting.h"
 
 #include "routing/admission/admission_internal.h"
+#include "routing/placement/counting.h"
 
 /* A confirmed miss counts this many times, since more are on their way when it becomes known. */
 #define MISS_WEIGHT 3.0
@@ -128,7 +129,7 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     bool has_taken = take_history(state, plan->session.id, reservation);
     note_overlap(state, !has_taken);
     reservation->kv_bytes = kv_bytes_of(plan, decision, has_taken, placement->block_bytes);
-    gv_load_add_kv_bytes(placement->load, decision->worker, (int64_t)reservation->kv_bytes);
+    gv_counting_hold_memory(placement->load, reservation, 1);
     add_traffic(state, GV_TRAFFIC_SENT, blocks);
     add_traffic(state, GV_TRAFFIC_CYCLES, reservation->leg == 0 ? decision->hold.cycle_s : 0);
     add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
@@ -149,7 +150,7 @@ void gv_swap_note_ended(const struct gv_placement *placement,
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     uint32_t worker = reservation->decision.worker;
-    gv_load_add_kv_bytes(placement->load, worker, -(int64_t)reservation->kv_bytes);
+    gv_counting_hold_memory(placement->load, reservation, -1);
     gv_working_set_exclude(&swapper, worker, reservation->sent_stamp,
                            -(int64_t)(reservation->kv_bytes / placement->block_bytes));
     if (reservation->counted_session != 0) {

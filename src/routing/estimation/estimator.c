@@ -28,6 +28,18 @@ static struct gv_load_prompts prompts_of(struct gv_estimator *estimator, uint32_
     return sum;
 }
 
+/* The same with those of its ranks. */
+static struct gv_load_prompts prompts_with_ranks(struct gv_estimator *estimator,
+                                                 const struct gv_worker *worker)
+{
+    struct gv_load_prompts sum = prompts_of(estimator, worker->index);
+    for (uint32_t i = 0; i < worker->rank_count; i++) {
+        struct gv_load_prompts more = prompts_of(estimator, worker->ranks[i].index);
+        gv_load_prompts_add(&sum, &more, 1);
+    }
+    return sum;
+}
+
 static struct model *model_of(struct model *models, uint32_t *count, const struct gv_worker *worker)
 {
     const char *name = worker->model_count > 0 ? worker->models[0] : "";
@@ -138,7 +150,7 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     GV_PUBLISH(cell_at(load, index)->responses, &own->service);
     (void)gv_load_backlog_ms(load, index, estimator->updated_at_ms); /* also between requests */
     after->has_prefill_speed = prefill > 0;
-    double recent = gv_outlier_get(load, index).slow_ratio;
+    double recent = gv_outlier_get(load, gv_target_worker(estimate->worker)).slow_ratio;
     after->slowness = gv_service_slowness(&kind, &own->service, recent);
     /* A worker's own prefill speed is a maximum, which does not show a recent slowdown. */
     bool has_own = own_prefill > 0 && after->slowness != 1 && after->slowness > recent;
@@ -240,11 +252,55 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
                                      : gv_tier_ends_told(device, host, capacity, engine.farthest));
 }
 
+/* The cache of a worker with ranks is the sum of theirs, which are set already. What cannot be
+ * summed holds for the worker if it holds for all of them. */
+static void sum_caches(struct gv_estimator *estimator, struct gv_estimate *estimate)
+{
+    const struct gv_estimator_options *options = &estimator->options;
+    const struct gv_worker *worker = estimate->worker;
+    struct gv_load_belief *after = &estimate->after;
+    struct gv_tier_ends tiers = {.blocks = {0}};
+    uint64_t capacity = 0, trust = 0;
+    after->is_sized = after->is_unsized = after->is_uncached = after->is_unbounded = true;
+    after->events = GV_EVENTS_DECISIVE;
+    after->cache_source = GV_SOURCE_EVENTS;
+    GV_EACH_TARGET(worker, rank)
+    {
+        struct gv_load_belief its = gv_load_belief(options->load, rank->index);
+        capacity += gv_tries_worker_capacity(options->tries, rank->index);
+        trust += its.trust_permille;
+        for (int tier = GV_TIER_DEVICE; tier < GV_TIER_DISK; tier++) {
+            tiers.blocks[tier] += gv_tries_tiers(options->tries, rank->index).blocks[tier];
+        }
+        after->memory_bytes += its.memory_bytes;
+        after->is_sized &= its.is_sized;
+        after->is_unsized &= its.is_unsized;
+        after->is_uncached &= its.is_uncached;
+        after->is_unbounded &= its.is_unbounded;
+        after->events = its.events < after->events ? its.events : after->events;
+        after->cache_source =
+            its.cache_source < after->cache_source ? its.cache_source : after->cache_source;
+    }
+    after->trust_permille = (uint32_t)((double)trust / worker->rank_count + 0.5);
+    estimate->reported_blocks =
+        (uint64_t)((double)capacity * GV_TRUST_FULL / fmax(after->trust_permille, 1));
+    gv_tries_set_capacity(options->tries, worker->index,
+                          after->cache_source == GV_SOURCE_DEFAULT ? 0 : capacity);
+    gv_tries_set_tiers(options->tries, worker->index, tiers);
+}
+
+/* `worker` may also be a rank. */
 static void set_worker(struct gv_estimator *estimator, const struct gv_worker *worker,
                        const struct model *model)
 {
     const struct gv_estimator_options *options = &estimator->options;
-    struct gv_load_prompts own = prompts_of(estimator, worker->index);
+    uint64_t peers = worker->provider == NULL ? model->limited[worker->pool] : 0;
+    uint64_t slots = peers > 0 ? model->slots[worker->pool] / peers : 0;
+    gv_batch_limit_set_prior(
+        options->load, worker->index, GV_SOURCE_PEERS,
+        (uint32_t)fmin((double)slots * fmax(worker->rank_count, 1), INT32_MAX));
+    gv_store_join(options->load, worker, model->has_store[worker->pool], estimator->updated_at_ms);
+    struct gv_load_prompts own = prompts_with_ranks(estimator, worker);
     struct gv_estimate estimate = {
         .worker = worker,
         .before = gv_load_belief(options->load, worker->index),
@@ -252,10 +308,29 @@ static void set_worker(struct gv_estimator *estimator, const struct gv_worker *w
                       bytes_per_token((double)model->prompts.bytes, (double)model->prompts.tokens),
                   .events = events_state(&own)}};
     set_service(estimator, &own, &model->prompts, &estimate);
-    set_cache(estimator, &own, model, &estimate);
+    if (worker->rank_count > 0) {
+        sum_caches(estimator, &estimate);
+    } else {
+        set_cache(estimator, &own, model, &estimate);
+    }
     gv_load_believe(options->load, worker->index, estimate.after);
-    if (options->on_estimate != NULL) {
+    if (options->on_estimate != NULL && !worker->is_rank) {
         options->on_estimate(options->owner, &estimate);
+    }
+}
+
+/* Add the limits of a target, from which those of its model start that have none. */
+static void add_peer(const struct gv_estimator_options *options, const struct gv_worker *target,
+                     struct model *model)
+{
+    struct gv_batch_limit limit = gv_batch_limit_of(options->load, target->index);
+    model->slots[target->pool] += limit.is_own ? limit.requests : 0;
+    model->limited[target->pool] += limit.is_own;
+    model->has_store[target->pool] |=
+        gv_engine_cache_told(gv_load_cache(options->load, target->index)).has_store;
+    if (gv_load_belief(options->load, target->index).cache_source > GV_SOURCE_PEERS) {
+        model->blocks[target->pool] += gv_tries_worker_capacity(options->tries, target->index);
+        model->sized[target->pool] += 1;
     }
 }
 
@@ -266,27 +341,19 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         struct model *model = model_of(models, &count, worker);
-        struct gv_load_prompts prompts = prompts_of(estimator, worker->index);
+        struct gv_load_prompts prompts = prompts_with_ranks(estimator, worker);
         gv_load_prompts_add(&model->prompts, &prompts, 1);
-        struct gv_batch_limit limit = gv_batch_limit_of(estimator->options.load, worker->index);
-        model->slots[worker->pool] += limit.is_own ? limit.requests : 0;
-        model->limited[worker->pool] += limit.is_own;
-        model->has_store[worker->pool] |=
-            gv_engine_cache_told(gv_load_cache(estimator->options.load, worker->index)).has_store;
-        if (gv_load_belief(estimator->options.load, worker->index).cache_source > GV_SOURCE_PEERS) {
-            model->blocks[worker->pool] +=
-                gv_tries_worker_capacity(estimator->options.tries, worker->index);
-            model->sized[worker->pool] += 1;
+        GV_EACH_TARGET(worker, target)
+        {
+            add_peer(&estimator->options, target, model);
         }
     }
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         const struct model *model = model_of(models, &count, worker);
-        uint64_t peers = worker->provider == NULL ? model->limited[worker->pool] : 0;
-        gv_batch_limit_set_prior(estimator->options.load, worker->index, GV_SOURCE_PEERS,
-                                 peers > 0 ? (uint32_t)(model->slots[worker->pool] / peers) : 0);
-        gv_store_join(estimator->options.load, worker, model->has_store[worker->pool],
-                      estimator->updated_at_ms);
+        for (uint32_t rank = 0; rank < worker->rank_count; rank++) {
+            set_worker(estimator, &worker->ranks[rank], model);
+        }
         set_worker(estimator, worker, model);
     }
 }

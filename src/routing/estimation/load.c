@@ -46,11 +46,16 @@ void gv_load_trim(struct gv_load_table *table, uint32_t end)
     gv_mem_release_zeros(table->cells + end, (GV_WORKERS_MAX - end) * sizeof table->cells[0]);
 }
 
-void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+void gv_load_take_for_rank(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
     struct line *line = line_at(table, worker);
     line->own_count += 1;
     line->own_bytes += bytes;
+}
+
+void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+{
+    gv_load_take_for_rank(table, worker, bytes);
     table->own_total += 1;
 }
 
@@ -74,12 +79,17 @@ uint64_t gv_load_dequeued_bytes(struct gv_load_table *table, uint32_t worker)
     return cell_at(table, worker)->dequeued_bytes;
 }
 
-void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+void gv_load_give_for_rank(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
     struct line *line = line_at(table, worker);
     gv_load_first_byte(table, worker, bytes);
     uint32_t before = atomic_fetch_sub(&line->own_count, 1);
     GV_ASSERT(before >= 1); /* a request ends only once */
+}
+
+void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+{
+    gv_load_give_for_rank(table, worker, bytes);
     table->own_total -= 1;
 }
 

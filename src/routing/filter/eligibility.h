@@ -44,8 +44,9 @@ bool gv_eligibility_is_targeted(const struct gv_eligibility *search);
  * Returns their number. */
 uint32_t gv_eligibility_gather(const struct gv_eligibility *search);
 
-/** The same, but only those among which the policy chooses. */
-uint32_t gv_eligibility_candidates(const struct gv_eligibility *search);
+/** The same, but only those among which the policy chooses. With `takes_ranks` these are their
+ * targets (targets.h), unless the request names its worker. */
+uint32_t gv_eligibility_candidates(const struct gv_eligibility *search, bool takes_ranks);
 
 /** Would a pick find a worker that has not failed this request? */
 bool gv_eligibility_has_another(const struct gv_eligibility *search);

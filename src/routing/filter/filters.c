@@ -6,6 +6,7 @@
 #include "grapevine/routing/workers/departed_models.h"
 #include "grapevine/routing/workers/labels.h"
 #include "grapevine/routing/workers/loopback.h"
+#include "routing/filter/targets.h"
 
 /* A view of thousands of workers does not fit into the caches near the core, so its memory is
  * prefetched: the first part of this many workers ahead, with as much of their URLs. */
@@ -20,7 +21,8 @@
  *
  * A worker must pass the test of every REQUIRE row. A PREFER row has a condition for the request
  * and a rank for each worker. It keeps the workers of the lowest rank, so it never leaves none.
- * Workers that only the rows from CALLER on leave out still count as eligible.
+ * Workers that only the rows from CALLER on leave out still count as eligible. The last row
+ * judges their targets (targets.h).
  */
 #define FILTER_LIST(REQUIRE, PREFER)                                                               \
     REQUIRE(POOL, GV_PASS_MODEL, is_in_pool)                                                       \
@@ -260,10 +262,12 @@ static uint32_t rank_by_adapter(struct scan *scan, const struct gv_worker *worke
             return 0;
         }
     }
-    struct gv_residency residency =
-        gv_residency_of(scan->search.placement->load, worker->index, adapter, query->now_ms);
-    if (residency.has_served) {
-        return 1;
+    GV_EACH_WITH_RANKS(worker, at)
+    {
+        if (gv_residency_of(scan->search.placement->load, at->index, adapter, query->now_ms)
+                .has_served) {
+            return 1;
+        }
     }
     return gv_worker_has_one_model(worker) ? 3 : 2;
 }
@@ -423,9 +427,15 @@ uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
     return gather(&(struct scan){.search = *search}, FILTER_CALLER);
 }
 
-uint32_t gv_eligibility_candidates(const struct gv_eligibility *search)
+uint32_t gv_eligibility_candidates(const struct gv_eligibility *search, bool takes_ranks)
 {
-    return gather(&(struct scan){.search = *search}, FILTER_NONE);
+    struct scan scan = {.search = *search};
+    uint32_t count = gather(&scan, FILTER_MEDIA);
+    if (gv_eligibility_is_targeted(search) || search->query->plan->provider != NULL) {
+        return count;
+    }
+    count = takes_ranks ? gv_targets_expand(search, count) : count;
+    return omits_media(&scan) ? keep_preferred(&scan, FILTER_MEDIA, count) : count;
 }
 
 static bool has_any(const struct gv_eligibility *search,

@@ -7,6 +7,8 @@
 #include "routing/admission/admit.h"
 #include "routing/admission/swap_accounting.h"
 #include "routing/filter/eligibility.h"
+#include "routing/filter/targets.h"
+#include "routing/placement/counting.h"
 #include "routing/placement/recording.h"
 
 #define PICKS_MAX 8u /* for one leg, when other loops take the trial requests of breakers */
@@ -41,16 +43,15 @@ static bool is_live(const void *owner, uint32_t index, bool is_forgotten)
            ((worker->state == GV_WORKER_READY && !is_forgotten) ||
             worker->state == GV_WORKER_DRAINING) &&
            !gv_worker_is_among(worker, search->query->excluded, search->query->excluded_count) &&
-           gv_breakers_state(search->placement->breakers, index) == GV_BREAKER_CLOSED;
+           gv_breakers_state(search->placement->breakers, worker->index) == GV_BREAKER_CLOSED;
 }
 
-/* Let the policy choose among the eligible workers. */
-static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv_decision *decision)
+/* What the policy needs to choose among the first `count` of placement->eligible. */
+static struct gv_policy_request request_of(const struct gv_eligibility *search, uint32_t count)
 {
     const struct gv_placement *placement = search->placement;
     const struct gv_placement_query *query = search->query;
     const struct gv_plan_leg *leg = &query->plan->legs[query->leg];
-    uint32_t count = gv_eligibility_candidates(search);
     struct gv_policy_request request = {
         .key = leg->key,
         .pool = leg->pool,
@@ -92,11 +93,57 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         !query->plan->has_holder && query->plan->provider == NULL) {
         request.queue_status = query->queue_status;
     }
-    gv_policy_decide(policy_of(placement, leg->pool, query->routing_key), &request, decision);
-    if (decision->rule != GV_RULE_NONE) {
-        return decision->hold.reason != GV_HOLD_NONE ? GV_PICK_HELD : GV_PICK_PLACED;
+    return request;
+}
+
+static const struct gv_worker *find_chosen(const struct gv_policy_request *request,
+                                           const struct gv_decision *decision)
+{
+    uint32_t i = 0;
+    while (request->eligible[i]->index != decision->worker) {
+        i += 1;
+        GV_ASSERT(i < request->eligible_count);
     }
-    return count > 0 ? GV_PICK_NO_TARGET : gv_eligibility_why_none(search);
+    return request->eligible[i];
+}
+
+/* A request names a worker, and no rank. So the policy chooses again among the ranks of that one.
+ */
+static const struct gv_worker *choose_rank(const struct gv_eligibility *search,
+                                           struct gv_policy *policy, const struct gv_worker *named,
+                                           struct gv_decision *decision)
+{
+    search->placement->eligible[0] = named;
+    struct gv_policy_request request = request_of(search, gv_targets_expand(search, 1));
+    request.target = gv_slice_of(NULL, 0);
+    gv_policy_decide(policy, &request, decision);
+    decision->rule = GV_RULE_TARGET;
+    return find_chosen(&request, decision);
+}
+
+/* Let the policy choose among the targets of the eligible workers. */
+static enum gv_pick_result decide(const struct gv_eligibility *search,
+                                  struct gv_reservation *reservation)
+{
+    struct gv_decision *decision = &reservation->decision;
+    struct gv_policy *policy =
+        policy_of(search->placement, gv_eligibility_pool(search), search->query->routing_key);
+    uint32_t count = gv_eligibility_candidates(search, gv_policy_uses_prefix(policy));
+    struct gv_policy_request request = request_of(search, count);
+    gv_policy_decide(policy, &request, decision);
+    if (decision->rule == GV_RULE_NONE) {
+        return count > 0 ? GV_PICK_NO_TARGET : gv_eligibility_why_none(search);
+    }
+    if (search->view->has_ranks) {
+        const struct gv_worker *target = find_chosen(&request, decision);
+        if (request.target.len > 0 && target->rank_count > 0) {
+            target = choose_rank(search, policy, target, decision);
+        }
+        reservation->has_rank = target->is_rank;
+        reservation->rank = target->rank;
+        reservation->engine = target->engine;
+    }
+    return decision->hold.reason != GV_HOLD_NONE ? GV_PICK_HELD : GV_PICK_PLACED;
 }
 
 /* No healthy worker is left. May this request go to an unhealthy one? */
@@ -121,7 +168,8 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     uint32_t worker = reservation->decision.worker;
     if (reservation->panics || pick->worker->state == GV_WORKER_READY) {
         enum gv_err err = (reservation->panics ? gv_breakers_admit_early : gv_breakers_admit)(
-            placement->breakers, worker, query->now_ms, &reservation->epoch, &pick->turn);
+            placement->breakers, pick->worker->index, query->now_ms, &reservation->epoch,
+            &pick->turn);
         reservation->is_admitted = err == GV_OK;
         if (!reservation->is_admitted && !reservation->panics) {
             return false;
@@ -136,14 +184,11 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
     gv_swap_note_decision(placement, &query->queue_status, &reservation->decision);
-    gv_load_take(placement->load, worker, reservation->uncached_bytes);
     reservation->extra_sequences = query->plan->extra_sequences;
-    gv_load_add_sequences(placement->load, worker, (int32_t)reservation->extra_sequences, true);
+    gv_counting_take(placement->load, reservation);
     bool shows_prefill = query->plan->stream || query->plan->leg_count > 1;
-    if (shows_prefill && reservation->uncached_bytes > 0) {
-        reservation->watched_bytes = reservation->uncached_bytes;
-        gv_load_watch_bytes(placement->load, worker, (int64_t)reservation->watched_bytes);
-    }
+    gv_counting_watch(placement->load, reservation,
+                      shows_prefill ? reservation->uncached_bytes : 0);
     return true;
 }
 
@@ -165,14 +210,14 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
                                                  .candidate_room = decision->candidate_room},
                                     .wall_ms = query->wall_ms,
                                     .leg = query->leg};
-        pick.result = decide(&healthy, decision);
+        pick.result = decide(&healthy, reservation);
         if ((pick.result == GV_PICK_NO_WORKER || pick.result == GV_PICK_NO_TARGET) &&
             gv_eligibility_needs_stalled(&healthy)) {
-            pick.result = decide(&stalled, decision);
+            pick.result = decide(&stalled, reservation);
         }
         if (pick.result == GV_PICK_NO_WORKER && may_panic(&unhealthy, &pick.begins_panic)) {
             reservation->panics = true;
-            pick.result = decide(&unhealthy, decision);
+            pick.result = decide(&unhealthy, reservation);
         }
         if (!query->dry && pick.result == GV_PICK_HELD) {
             gv_swap_note_decision(placement, &query->queue_status, decision);
@@ -180,7 +225,7 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
         if (pick.result != GV_PICK_PLACED) {
             return pick;
         }
-        pick.worker = gv_registry_find_index(view, decision->worker);
+        pick.worker = gv_registry_find_index(view, gv_reservation_worker(reservation));
         if (query->dry || reserve(placement, query, reservation, &pick)) {
             return pick;
         }
@@ -239,8 +284,7 @@ static void watch_skipped_prefill(const struct gv_placement *placement, const st
                                   struct gv_reservation *reservation)
 {
     if (plan->skip == GV_SKIP_HELD && plan->stream && reservation->watched_bytes == 0) {
-        reservation->watched_bytes = 1;
-        gv_load_watch_bytes(placement->load, reservation->decision.worker, 1);
+        gv_counting_watch(placement->load, reservation, 1);
     }
 }
 
@@ -259,20 +303,21 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation)
 {
-    GV_ASSERT(reservation->has_load && worker->index == reservation->decision.worker);
+    GV_ASSERT(reservation->has_load && worker->index == gv_reservation_worker(reservation));
+    uint32_t target = reservation->decision.worker;
     const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
     const struct gv_session_history *history = &reservation->decision.hold.history;
-    if (plan->records && history->recall.upto > 0 && history->worker == worker->index) {
+    if (plan->records && history->recall.upto > 0 && history->worker == target) {
         reservation->recall = history->recall;
     } else if (plan->records && leg->count > 0) {
-        (void)gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
+        (void)gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, target,
                               &reservation->recall);
     }
     if (reservation->recall.upto > 0 && worker->model_count > 1) {
         /* Adapters have a trie each, but push each other's prompts out of one cache. */
         uint32_t since = reservation->recall.stamp + 1;
-        uint64_t own = gv_tries_blocks_since(placement->tries, leg->key, worker->index, since);
-        uint64_t all = gv_tries_blocks_since(placement->tries, NULL, worker->index, since);
+        uint64_t own = gv_tries_blocks_since(placement->tries, leg->key, target, since);
+        uint64_t all = gv_tries_blocks_since(placement->tries, NULL, target, since);
         reservation->recall.newer += all > own ? all - own : 0;
     }
     if (reservation->kv_bytes == 0) { /* the decode leg of a pair may be recorded twice */
@@ -280,8 +325,7 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
         watch_skipped_prefill(placement, plan, reservation);
     }
     if (reservation->loaded_model == 0) {
-        reservation->loaded_model =
-            gv_residency_take(placement->load, worker->index, plan->loaded_model);
+        reservation->loaded_model = gv_residency_take(placement->load, target, plan->loaded_model);
     }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
@@ -304,11 +348,7 @@ void gv_placement_accepted(const struct gv_placement *placement, const struct gv
 void gv_placement_first_event(const struct gv_placement *placement,
                               struct gv_reservation *reservation)
 {
-    if (reservation->watched_bytes > 0) {
-        gv_load_watch_bytes(placement->load, reservation->decision.worker,
-                            -(int64_t)reservation->watched_bytes);
-        reservation->watched_bytes = 0;
-    }
+    gv_counting_watch(placement->load, reservation, 0);
 }
 
 /* Count the prompts that were ahead of this one and are still queued, when its output begins. */
@@ -329,9 +369,7 @@ void gv_placement_first_output(const struct gv_placement *placement,
     gv_placement_first_event(placement, reservation);
     note_overtaken(placement, reservation);
     if (reservation->has_load && reservation->uncached_bytes > 0) {
-        gv_load_first_byte(placement->load, reservation->decision.worker,
-                           reservation->uncached_bytes);
-        reservation->uncached_bytes = 0;
+        gv_counting_first_byte(placement->load, reservation);
     }
 }
 
@@ -343,8 +381,9 @@ struct gv_breaker_turn gv_placement_report(const struct gv_placement *placement,
         return (struct gv_breaker_turn){GV_BREAKER_CLOSED, GV_BREAKER_CLOSED};
     }
     reservation->is_admitted = false;
-    struct gv_breaker_turn turn = gv_breakers_report(
-        placement->breakers, reservation->decision.worker, reservation->epoch, outcome, now_ms);
+    struct gv_breaker_turn turn =
+        gv_breakers_report(placement->breakers, gv_reservation_worker(reservation),
+                           reservation->epoch, outcome, now_ms);
     bool was_only_one = turn.from == GV_BREAKER_TRIAL && turn.to != GV_BREAKER_OPEN;
     if (was_only_one && placement->on_release != NULL) {
         placement->on_release(placement->owner);
@@ -366,9 +405,7 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
         note_overtaken(placement, reservation);
         reservation->has_load = false;
         gv_swap_note_ended(placement, reservation);
-        gv_load_add_sequences(placement->load, reservation->decision.worker,
-                              -(int32_t)reservation->extra_sequences, true);
-        gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
+        gv_counting_give(placement->load, reservation);
     }
     return gv_placement_report(placement, reservation, outcome, now_ms);
 }

@@ -29,11 +29,13 @@ static struct gv_kv_pull introduce(struct gv_load_table *load, const struct gv_r
                                    uint32_t worker)
 {
     for (uint32_t i = 0; i < view->count && view->count <= GV_PULLS_INTRODUCED_MAX; i++) {
-        const struct gv_worker *peer = &view->workers[i];
-        if (peer->index != worker && peer->state == GV_WORKER_READY &&
-            gv_store_number(load, peer->index) == gv_store_number(load, worker) &&
-            note_connection(load, worker, peer->index)) {
-            return (struct gv_kv_pull){GV_PULL_INTRODUCTION, peer->index};
+        GV_EACH_TARGET(&view->workers[i], peer)
+        {
+            if (peer->index != worker && peer->state == GV_WORKER_READY &&
+                gv_store_number(load, peer->index) == gv_store_number(load, worker) &&
+                note_connection(load, worker, peer->index)) {
+                return (struct gv_kv_pull){GV_PULL_INTRODUCTION, peer->index};
+            }
         }
     }
     return (struct gv_kv_pull){.kind = GV_PULL_NONE};

@@ -78,6 +78,7 @@ struct trial {
     bool is_placed;      /* every leg would get a worker at once */
     uint64_t held_bytes; /* the most that one of these workers has cached of the prompt */
     const struct gv_worker *worker; /* that would generate the response; may be NULL */
+    uint32_t target;                /* its index, or that of its rank */
 };
 
 static struct trial try_side(const struct gv_side_request *request, const struct gv_plan *side,
@@ -93,6 +94,7 @@ static struct trial try_side(const struct gv_side_request *request, const struct
         struct gv_pick pick = gv_placement_pick(request->placement, request->view, &query, &none);
         trial.is_placed = trial.is_placed && pick.result == GV_PICK_PLACED && !none.panics;
         trial.worker = pick.worker;
+        trial.target = none.decision.worker;
         if (none.decision.held_bytes > trial.held_bytes) {
             trial.held_bytes = none.decision.held_bytes;
         }
@@ -241,7 +243,7 @@ static enum gv_side_reason compare_costs(const struct contest *contest,
     struct gv_offer offers[2];
     struct gv_residency residencies[2];
     for (int i = REGULAR; i <= PAIRED; i++) {
-        residencies[i] = gv_residency_of(policy->load, trials[i].worker->index, plan->loaded_model,
+        residencies[i] = gv_residency_of(policy->load, trials[i].target, plan->loaded_model,
                                          contest->request->query.now_ms);
         offers[i] = (struct gv_offer){
             .residency = &residencies[i],

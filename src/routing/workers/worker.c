@@ -61,6 +61,16 @@ const char *gv_worker_source_name(enum gv_worker_source source)
     return source_names[source];
 }
 
+const char *gv_rank_routing_name(enum gv_rank_routing routing)
+{
+    static const char *const names[GV_RANK_ROUTING_COUNT] = {
+        [GV_RANK_ROUTING_NONE] = "none",       [GV_RANK_ROUTING_ON] = "on",
+        [GV_RANK_ROUTING_OFF] = "off",         [GV_RANK_ROUTING_POLICY] = "policy",
+        [GV_RANK_ROUTING_CLUSTER] = "cluster", [GV_RANK_ROUTING_IGNORED] = "ignored"};
+    GV_ASSERT(routing < GV_RANK_ROUTING_COUNT);
+    return names[routing];
+}
+
 void gv_worker_blank(struct gv_worker *worker)
 {
     *worker = (struct gv_worker){.pool = GV_POOL_REGULAR,
@@ -203,4 +213,6 @@ void gv_worker_copy(struct gv_worker *into, const char **models, const struct gv
     *into = *worker;
     into->models = models;
     into->model_hashes = NULL;
+    into->ranks = NULL;
+    into->rank_count = 0;
 }

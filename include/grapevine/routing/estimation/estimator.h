@@ -4,7 +4,8 @@
  * Each node takes samples from the answers that pass through it (learning.c) and keeps sums
  * (load_sums.c), which it publishes with its loads. Once a second every node adds up the sums of
  * all nodes and rounds the results (sampling.h), so that all decide and evict alike. Workers of one
- * model share their samples, except those of the size.
+ * model share their samples, except those of the size. Each data-parallel rank is estimated like a
+ * worker, and its worker gets the speed of a mean rank and the sum of their caches.
  *
  * Prefill speed. The bytes that were computed for a request, over its time to the first token, are
  * a lower bound: waiting only makes a sample slower. So a node keeps their slowly decaying maximum,

@@ -174,6 +174,10 @@ void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 /** The request has ended: subtract it, and its `bytes` (0 after gv_load_first_byte()). */
 void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
+/** As gv_load_take() and gv_load_give(), for a request that one of the worker's ranks counts too.
+ * They leave gv_load_own_total() as it is. */
+void gv_load_take_for_rank(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
+void gv_load_give_for_rank(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 /** A counter of the prompt bytes that have left the worker's queue, which may wrap. Of other nodes'
  * prompts it lacks those that new ones replaced between two records. */
 uint64_t gv_load_dequeued_bytes(struct gv_load_table *table, uint32_t worker);

@@ -13,6 +13,9 @@
  * Settle takes that back if the engine did not compute the prompt. Finish gives the reservation
  * back, which may wake requests that wait. Learn compares the answer with what was predicted.
  *
+ * A policy that looks at prompts chooses among the data-parallel ranks of the eligible workers
+ * (worker.h). The decision then has the index of the rank, and the pick its worker.
+ *
  * A request that no ready worker can serve goes to one that was ejected for a stall (outlier.h), as
  * it would without outlier detection. It never goes from one stalled worker to another such one.
  *
@@ -67,6 +70,13 @@ static inline struct gv_swapper gv_placement_swapper(const struct gv_placement *
     return (struct gv_swapper){placement->tries, placement->load, placement->block_bytes};
 }
 
+/* Which data-parallel ranks a request may be sent to. Zeros leave the choice to the engine. */
+struct gv_rank_terms {
+    uint32_t api;  /* the request's bit in gv_worker.rank_apis */
+    bool is_named; /* the client has chosen the rank `named` */
+    uint32_t named;
+};
+
 /* One leg of one attempt asks for a worker. */
 struct gv_placement_query {
     const struct gv_plan *plan;
@@ -81,8 +91,9 @@ struct gv_placement_query {
     bool dry;                 /* nothing will be sent: reserve nothing, and change no state */
     bool has_panicked;        /* an earlier attempt went to an unhealthy worker */
     bool needs_progress;      /* stalled workers are not eligible, even if they are the last */
-    const uint32_t *excluded; /* indexes of workers or engines that failed this request */
+    const uint32_t *excluded; /* indexes of workers, engines or ranks that failed this request */
     uint32_t excluded_count;
+    struct gv_rank_terms ranks;
     const struct gv_worker *partner; /* chosen for the other leg of a pair; NULL: there is none */
     uint32_t public_api; /* the request's bit in gv_provider.apis; 0: it goes to no provider */
     /** Is this worker of a kind that can serve the request? NULL: all are. */
@@ -127,6 +138,8 @@ struct gv_reservation {
     uint32_t extra_sequences; /* its part of gv_load.own_extra_sequences */
     uint32_t loaded_model;    /* that gv_residency_take() has counted; 0: none */
     uint32_t leg;
+    bool has_rank; /* decision.worker is number `rank` of the ranks of the worker `engine` */
+    uint32_t rank, engine;
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */
     bool has_load;      /* it is counted in the load table */
@@ -136,6 +149,12 @@ struct gv_reservation {
     bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
                            tokens can be checked */
 };
+
+/** The index of the worker that has the request, also if a rank of it was chosen. */
+static inline uint32_t gv_reservation_worker(const struct gv_reservation *reservation)
+{
+    return reservation->has_rank ? reservation->engine : reservation->decision.worker;
+}
 
 enum gv_pick_result {
     GV_PICK_PLACED = 0,

@@ -23,6 +23,7 @@ struct gv_registry_view {
     uint32_t ready_count[GV_POOL_COUNT];
     /* A Bloom filter of all models that each pool has ever listed; it saves searches of workers. */
     uint64_t model_bits[GV_POOL_COUNT];
+    bool has_ranks; /* some worker has had `ranks`; otherwise no search needs to look at them */
     const struct gv_worker *workers;      /* sorted by url */
     const struct gv_names *names;         /* the rules for model names; NULL: there are none */
     const struct gv_providers *providers; /* NULL: there are none */
@@ -89,12 +90,17 @@ uint32_t gv_registry_index_end(struct gv_registry *registry);
 
 /** Free an index for reuse. The caller has made sure that nothing refers to it any more, and has
  * reset all state that is kept by index. Returns false, and changes nothing, if a worker of the
- * current view or its engine still has the index. */
+ * current view, its engine or one of its ranks still has the index. */
 bool gv_registry_free_index(struct gv_registry *registry, uint32_t index);
+
+/** Between these two calls, no rank gets an index. The thread that adds workers can then find an
+ * idle index, reset its state and free it, though ranks come from another thread. */
+void gv_registry_begin_reclaim(struct gv_registry *registry);
+void gv_registry_end_reclaim(struct gv_registry *registry);
 
 /**
  * Add a worker, or replace the one with the same URL. The names of its models are copied. index,
- * engine and id are set here. A worker
+ * engine and id are set here, and its ranks stay as they are. A worker
  * that is there already keeps its state, reason and ready_since, unless its pool or models change:
  * then it is PENDING. The state DRAINING is always taken; any other one replaces a draining worker
  * as if it were new. Errors: GV_EFULL, GV_ENOMEM, GV_EINVAL.
@@ -118,6 +124,13 @@ GV_MUST_USE enum gv_err gv_registry_set_metadata(struct gv_registry *registry, s
  * GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slice url,
                                                 uint32_t context_tokens);
+
+/** Set a worker's `rank_routing` and `rank_apis`, and give it `count` ranks, which is 0 unless the
+ * routing is ON. After an error it has none. Errors: GV_ENOTFOUND, GV_ENOMEM; GV_EFULL there are
+ * too few indexes; GV_ETOOBIG the URL has no room for a rank. */
+GV_MUST_USE enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice url,
+                                              enum gv_rank_routing routing, uint32_t count,
+                                              uint32_t apis);
 
 /** Set a worker's `alias_count` and `first_adapter`. Errors: GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_classify_models(struct gv_registry *registry,
@@ -156,7 +169,8 @@ const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
 const struct gv_provider_model *gv_registry_find_provider_model(const struct gv_registry_view *view,
                                                                 struct gv_slice name);
 
-/** Find a worker in a view by its index, also that of a provider's model. NULL: there is none. */
+/** Find a worker in a view by its index or that of one of its `ranks`, or a provider's model. NULL:
+ * there is none. */
 const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index);
 
 #endif

@@ -4,6 +4,14 @@
  * A plain value. The URL identifies a worker in the whole cluster. Within a process it also has a
  * small index, by which tries and loads address it. The registry assigns indexes and reuses
  * one only when nothing refers to it any more.
+ *
+ * An engine with data-parallel ranks has one address, but a KV cache and a batch for each rank. It
+ * is one worker, with one state and one circuit breaker, and that worker has `ranks`: copies of it
+ * that are named "url@N" and have indexes of their own. Placement chooses among *targets*, which
+ * are the ranks of such a worker, and any other worker itself. So tries, working sets and samples
+ * are kept by target. Requests in flight and the engine's reports are kept for the worker as well.
+ *
+ * With --dp-aware, or a rank in a given URL, each rank is a worker of its own instead.
  */
 #ifndef GV_ROUTING_WORKER_H
 #define GV_ROUTING_WORKER_H
@@ -75,6 +83,17 @@ struct gv_worker_health {
     bool is_off;              /* no health checks: the worker counts as ready */
 };
 
+/* Whether this node chooses among the data-parallel ranks of a worker's engine, or why not. */
+enum gv_rank_routing {
+    GV_RANK_ROUTING_NONE = 0, /* the engine has no ranks to choose from */
+    GV_RANK_ROUTING_ON,
+    GV_RANK_ROUTING_OFF,     /* by this node's options */
+    GV_RANK_ROUTING_POLICY,  /* the policy of its pool does not look at prompts */
+    GV_RANK_ROUTING_CLUSTER, /* another node does not route to ranks */
+    GV_RANK_ROUTING_IGNORED, /* the engine, or a proxy in front of it, ignores the choice */
+    GV_RANK_ROUTING_COUNT
+};
+
 struct gv_provider_model;
 
 struct gv_worker {
@@ -88,11 +107,17 @@ struct gv_worker {
     const uint32_t *model_hashes; /* borrowed; gv_model_hash() of each, or NULL */
     uint32_t model_count;         /* 0: any model */
     uint32_t context_tokens;      /* its engine's limit for prompt plus answer; 0: unknown */
-    uint32_t url_hash; /* tells workers apart that have the same index one after another */
+    uint32_t url_hash;   /* tells workers apart that have the same index one after another */
+    uint32_t rank_count; /* of `ranks`; 0 unless `rank_routing` is ON */
     char url[GV_WORKER_URL_MAX]; /* canonical form, see http/uri.h */
 
     char id[40]; /* a UUID derived from the URL, so it is the same on all nodes */
     const struct gv_provider_model *provider; /* borrowed; NULL: an engine. See providers.h. */
+    const struct gv_worker *ranks;            /* borrowed, as `models` */
+    enum gv_rank_routing rank_routing;
+    uint32_t rank_apis; /* in which its engine takes the choice of a rank; see gv_rank_api */
+    bool is_rank;       /* it is number `rank` of the `ranks` of the worker with index `engine` */
+    uint32_t rank;
     uint32_t alias_count;   /* so many of the models after the first are other names for it */
     uint32_t first_adapter; /* the models from this one on, counted from 1, are LoRA adapters; 0:
                                its engine lists none of them as such */
@@ -144,6 +169,46 @@ static inline bool gv_worker_is_among(const struct gv_worker *worker, const uint
     return false;
 }
 
+/** The first target of a worker: its rank 0, or else itself. */
+static inline const struct gv_worker *gv_worker_first_target(const struct gv_worker *worker)
+{
+    return worker->rank_count > 0 ? worker->ranks : worker;
+}
+
+/** The rank that follows `at`, which is `worker` or one of its ranks; NULL: there is none. */
+static inline const struct gv_worker *gv_worker_next_rank(const struct gv_worker *worker,
+                                                          const struct gv_worker *at)
+{
+    uint32_t next = at == worker ? 0 : at->rank + 1;
+    return next < worker->rank_count ? &worker->ranks[next] : NULL;
+}
+
+/* Loops over the targets of a worker, and over a worker and then its ranks. */
+#define GV_EACH_TARGET(worker, at)                                                                 \
+    for (const struct gv_worker *(at) = gv_worker_first_target(worker); (at) != NULL;              \
+         (at) = gv_worker_next_rank(worker, at))
+#define GV_EACH_WITH_RANKS(worker, at)                                                             \
+    for (const struct gv_worker *(at) = (worker); (at) != NULL;                                    \
+         (at) = gv_worker_next_rank(worker, at))
+
+/** The one of the worker's `ranks` with this index; NULL: there is none. */
+static inline const struct gv_worker *gv_worker_find_rank(const struct gv_worker *worker,
+                                                          uint32_t index)
+{
+    for (uint32_t i = 0; i < worker->rank_count; i++) {
+        if (worker->ranks[i].index == index) {
+            return &worker->ranks[i];
+        }
+    }
+    return NULL;
+}
+
+/** The index of the worker that a target is, or is a rank of. */
+static inline uint32_t gv_target_worker(const struct gv_worker *target)
+{
+    return target->is_rank ? target->engine : target->index;
+}
+
 /** The URL of the worker's engine: `url` without a rank ("url@3"). Borrowed. */
 struct gv_slice gv_worker_engine_url(const char *url);
 
@@ -152,6 +217,7 @@ const char *gv_pool_name(enum gv_pool pool);
 bool gv_pool_parse(struct gv_slice text, enum gv_pool *pool);
 const char *gv_worker_state_name(enum gv_worker_state state);
 const char *gv_worker_source_name(enum gv_worker_source source);
+const char *gv_rank_routing_name(enum gv_rank_routing routing);
 
 /** Set `id` and `url_hash` from `url`. The id is a UUID (RFC 9562, version 8) that is the same on
  * every node. */
@@ -164,7 +230,7 @@ void gv_worker_blank(struct gv_worker *worker);
 size_t gv_worker_models_bytes(const struct gv_worker *worker);
 
 /** Copy a worker so that it outlives its view. `models` must have gv_worker_models_bytes() bytes,
- * and receives the array of model names followed by their strings. */
+ * and receives the array of model names followed by their strings. The copy has no `ranks`. */
 void gv_worker_copy(struct gv_worker *into, const char **models, const struct gv_worker *worker);
 
 /**

@@ -5,6 +5,7 @@
 #include "grapevine/proxy/telemetry/turn_log.h"
 #include "grapevine/routing/attribution/attribution.h"
 #include "proxy/names/model_plans.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/limits/prompt_estimate.h"
 #include "proxy/read/limits/tenant_limits.h"
@@ -62,7 +63,7 @@ static void describe_workers(const struct gv_request *request, struct gv_turn_fa
         texts[GV_TURN_WORKER] = gv_slice_text(request->legs[GV_LEG_DECODE].endpoint->url);
     }
     turn->load = first->reservation.decision.load;
-    if (plan->session.turns == 0 || plan->session.worker == first->worker) {
+    if (plan->session.turns == 0 || plan->session.worker == gv_leg_target(first)) {
         return;
     }
     /* Where one of two turns has skipped the prefill worker, their first legs differ without a

@@ -1,10 +1,11 @@
 /* snapshot.c - see snapshot.h. */
-#include "routing/workers/snapshot.h"
+#include "routing/workers/registry/snapshot.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/names/names.h"
-#include "routing/workers/model_list.h"
+#include "routing/workers/registry/model_list.h"
+#include "routing/workers/registry/rank_list.h"
 #include <string.h>
 
 static struct gv_registry_snapshot *allocate(uint32_t room)
@@ -19,10 +20,16 @@ static struct gv_registry_snapshot *allocate(uint32_t room)
     return made;
 }
 
+static void give_lists(const struct gv_worker *worker)
+{
+    gv_model_list_give(gv_model_list_of(worker));
+    gv_rank_list_give(worker);
+}
+
 static void free_snapshot(struct gv_registry_snapshot *snapshot)
 {
     for (uint32_t i = 0; snapshot != NULL && i < snapshot->view.count; i++) {
-        gv_model_list_give(gv_model_list_of(&snapshot->workers[i]));
+        give_lists(&snapshot->workers[i]);
     }
     gv_names_free(snapshot != NULL ? snapshot->names : NULL);
     gv_mem_free(GV_MEM_REGISTRY, snapshot);
@@ -64,7 +71,7 @@ void gv_snapshots_release(struct gv_registry_snapshots *snapshots,
     free_snapshot(spare);
 }
 
-/* Copy workers, each with a reference to its models. The places in `to` hold none. */
+/* Copy workers, each with a reference to its models and ranks. The places in `to` hold none. */
 static void copy_workers(struct gv_worker *to, const struct gv_worker *from, uint32_t count)
 {
     if (count > 0) {
@@ -72,6 +79,7 @@ static void copy_workers(struct gv_worker *to, const struct gv_worker *from, uin
     }
     for (uint32_t i = 0; i < count; i++) {
         (void)gv_model_list_take(gv_model_list_of(&from[i]));
+        gv_rank_list_take(&from[i]);
     }
 }
 
@@ -86,11 +94,12 @@ static struct gv_registry_snapshot *take_spare(struct gv_registry_snapshots *sna
     }
     for (uint64_t version = spare->view.version + 1; version <= current->view.version; version++) {
         uint32_t place = snapshots->places[version % GV_SNAPSHOT_CHANGES_MAX];
-        gv_model_list_give(gv_model_list_of(&spare->workers[place]));
+        give_lists(&spare->workers[place]);
         copy_workers(&spare->workers[place], &current->workers[place], 1);
     }
     memcpy(spare->view.ready_count, current->view.ready_count, sizeof spare->view.ready_count);
     memcpy(spare->view.model_bits, current->view.model_bits, sizeof spare->view.model_bits);
+    spare->view.has_ranks = current->view.has_ranks;
     spare->view.version = current->view.version;
     spare->references = 1;
     snapshots->spare = NULL;
@@ -113,6 +122,7 @@ static struct gv_registry_snapshot *copy_around(const struct gv_registry_snapsho
         made->names = gv_names_take(current->names);
         made->view.names = made->names;
         made->view.providers = current->view.providers;
+        made->view.has_ranks = current->view.has_ranks;
         made->view.count = count;
         made->view.version = current->view.version;
     }
@@ -165,7 +175,7 @@ enum gv_err gv_snapshots_remove(struct gv_registry_snapshots *snapshots, uint32_
     GV_ASSERT(place < current->view.count);
     if (current->references == 1 && left >= current->room / 4) {
         struct gv_worker *workers = current->workers;
-        gv_model_list_give(gv_model_list_of(&workers[place]));
+        give_lists(&workers[place]);
         memmove(workers + place, workers + place + 1, (left - place) * sizeof *workers);
         current->view.count = left;
         *next = current;

@@ -1,5 +1,5 @@
 /* worker_indexes.c - see worker_indexes.h. */
-#include "routing/workers/worker_indexes.h"
+#include "routing/workers/registry/worker_indexes.h"
 
 #include "grapevine/base/assert.h"
 #include <string.h>

@@ -1,24 +1,26 @@
 /*
  * registry.c - the workers that this node knows: changes under a lock, and views for readers.
  *
- * snapshot.h makes the views, worker_indexes.h assigns the indexes, and model_list.h has the names
- * of models.
+ * snapshot.h makes the views and view.h searches them, worker_indexes.h assigns the indexes,
+ * model_list.h has the names of models, and rank_list.h the ranks.
  */
 #include "grapevine/routing/workers/registry.h"
 
-#include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/names/names.h"
 #include "grapevine/routing/workers/departed_models.h"
-#include "routing/workers/model_list.h"
-#include "routing/workers/snapshot.h"
-#include "routing/workers/worker_indexes.h"
+#include "routing/workers/registry/model_list.h"
+#include "routing/workers/registry/rank_list.h"
+#include "routing/workers/registry/snapshot.h"
+#include "routing/workers/registry/view.h"
+#include "routing/workers/registry/worker_indexes.h"
 #include <stdatomic.h>
 
 struct gv_registry {
-    struct gv_mutex lock; /* guards everything except `version` and `departed` */
+    struct gv_mutex lock;         /* guards everything except `version` and `departed` */
+    struct gv_mutex reclaim_lock; /* see gv_registry_begin_reclaim(); taken before `lock` */
     struct gv_registry_snapshots snapshots;
     struct gv_worker_indexes indexes;
     struct gv_list watches;
@@ -41,6 +43,7 @@ enum gv_err gv_registry_new(struct gv_registry **registry)
     }
     atomic_store(&made->version, made->snapshots.current->view.version);
     gv_mutex_init(&made->lock);
+    gv_mutex_init(&made->reclaim_lock);
     gv_list_init(&made->watches);
     gv_worker_indexes_init(&made->indexes);
     *registry = made;
@@ -55,6 +58,7 @@ void gv_registry_free(struct gv_registry *registry)
     gv_departed_models_free(registry->departed);
     gv_snapshots_deinit(&registry->snapshots);
     gv_worker_indexes_deinit(&registry->indexes);
+    gv_mutex_deinit(&registry->reclaim_lock);
     gv_mutex_deinit(&registry->lock);
     gv_mem_free(GV_MEM_REGISTRY, registry);
 }
@@ -97,21 +101,6 @@ uint64_t gv_registry_version(const struct gv_registry *registry)
     return atomic_load(&registry->version);
 }
 
-static int compare_url(const void *item, const void *key)
-{
-    const char *there = ((const struct gv_worker *)item)->url;
-    const struct gv_slice *url = key;
-    int order = strncmp(there, (const char *)url->data, url->len);
-    return order != 0 ? order : there[url->len] != '\0';
-}
-
-/* The position of `url` in the sorted workers, or where it would be inserted. */
-static uint32_t place_of(const struct gv_registry_view *view, struct gv_slice url, bool *found)
-{
-    return gv_array_search(view->workers, view->count, sizeof view->workers[0], compare_url, &url,
-                           found);
-}
-
 /* ---- indexes ---- */
 
 enum gv_err gv_registry_index(struct gv_registry *registry, struct gv_slice url, uint32_t *index)
@@ -144,33 +133,26 @@ uint32_t gv_registry_index_end(struct gv_registry *registry)
     return end;
 }
 
-/* Is it the URL of a worker, or of the engine of one? The ranks of an engine ("url@3") are
- * neighbours in the view. */
-static bool is_in_use(const struct gv_registry_view *view, const char *url)
-{
-    bool found;
-    (void)place_of(view, gv_slice_text(url), &found);
-    size_t len = strlen(url);
-    if (found || len + 1 >= GV_WORKER_URL_MAX) {
-        return found;
-    }
-    char rank[GV_WORKER_URL_MAX];
-    memcpy(rank, url, len);
-    memcpy(rank + len, "@", 2);
-    uint32_t place = place_of(view, gv_slice_text(rank), &found);
-    return place < view->count && gv_slice_is(gv_worker_engine_url(view->workers[place].url), url);
-}
-
 bool gv_registry_free_index(struct gv_registry *registry, uint32_t index)
 {
     gv_mutex_lock(&registry->lock);
     const char *url = gv_worker_indexes_url(&registry->indexes, index);
-    bool is_idle = url != NULL && !is_in_use(&registry->snapshots.current->view, url);
+    bool is_idle = url != NULL && !gv_view_uses(&registry->snapshots.current->view, url, index);
     if (is_idle) {
         gv_worker_indexes_remove(&registry->indexes, index);
     }
     gv_mutex_unlock(&registry->lock);
     return is_idle;
+}
+
+void gv_registry_begin_reclaim(struct gv_registry *registry)
+{
+    gv_mutex_lock(&registry->reclaim_lock);
+}
+
+void gv_registry_end_reclaim(struct gv_registry *registry)
+{
+    gv_mutex_unlock(&registry->reclaim_lock);
 }
 
 /* ---- departed models ---- */
@@ -239,12 +221,21 @@ static void publish(struct gv_registry *registry, struct gv_registry_snapshot *n
     }
 }
 
+/* As publish(), after a change to `worker`. Its ranks are copies of it, so they are made anew. */
+static void publish_worker(struct gv_registry *registry, struct gv_registry_snapshot *next,
+                           struct gv_worker *worker)
+{
+    enum gv_err ignored = gv_rank_list_renew(worker, worker->rank_count, &registry->indexes);
+    (void)ignored; /* Its health check sees that they are gone, and sets them again. */
+    publish(registry, next);
+}
+
 /* Begin to change the worker at `url`. The lock is held. */
 static enum gv_err begin_change(struct gv_registry *registry, struct gv_slice url,
                                 struct gv_registry_snapshot **next, struct gv_worker **worker)
 {
     bool found;
-    uint32_t place = place_of(&registry->snapshots.current->view, url, &found);
+    uint32_t place = gv_view_place_of(&registry->snapshots.current->view, url, &found);
     if (!found) {
         return GV_ENOTFOUND;
     }
@@ -319,6 +310,10 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
     struct gv_worker *at = &next->workers[place];
     struct gv_worker old = *at;
     *at = *worker;
+    at->ranks = old.ranks;
+    at->rank_count = old.rank_count;
+    at->rank_routing = old.rank_routing;
+    at->rank_apis = old.rank_apis;
     if (found) {
         count_ready(next, &old, -1);
     }
@@ -338,7 +333,7 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
     gv_worker_identify(at);
     count_ready(next, at, 1);
     add_model_bits(next, at);
-    publish(registry, next);
+    publish_worker(registry, next, at);
     return GV_OK;
 }
 
@@ -356,7 +351,7 @@ static enum gv_err put(struct gv_registry *registry, const struct gv_worker *wor
     }
     const struct gv_registry_view *view = &registry->snapshots.current->view;
     bool found;
-    uint32_t place = place_of(view, url, &found);
+    uint32_t place = gv_view_place_of(view, url, &found);
     struct gv_model_list *models;
     err = share_models(view, place, worker->models, worker->model_count, &models);
     if (err == GV_OK) {
@@ -403,7 +398,7 @@ enum gv_err gv_registry_set_state(struct gv_registry *registry, struct gv_slice 
         count_ready(next, worker, 1);
         gv_slice_copy_text(gv_slice_text(reason != NULL ? reason : ""), worker->reason,
                            sizeof worker->reason);
-        publish(registry, next);
+        publish_worker(registry, next, worker);
     }
     gv_mutex_unlock(&registry->lock);
     return err;
@@ -415,7 +410,7 @@ static enum gv_err set_models(struct gv_registry *registry, struct gv_slice url,
 {
     const struct gv_registry_view *view = &registry->snapshots.current->view;
     bool found;
-    uint32_t place = place_of(view, url, &found);
+    uint32_t place = gv_view_place_of(view, url, &found);
     if (!found) {
         return GV_ENOTFOUND;
     }
@@ -438,7 +433,7 @@ static enum gv_err set_models(struct gv_registry *registry, struct gv_slice url,
     gv_model_list_give(gv_model_list_of(worker));
     gv_model_list_set(worker, models);
     add_model_bits(next, worker);
-    publish(registry, next);
+    publish_worker(registry, next, worker);
     return GV_OK;
 }
 
@@ -457,7 +452,7 @@ static enum gv_err set_runtime_and_capacity(struct gv_registry *registry, struct
     if (capacity_tokens != 0) {
         worker->capacity_tokens = capacity_tokens;
     }
-    publish(registry, next);
+    publish_worker(registry, next, worker);
     return GV_OK;
 }
 
@@ -478,7 +473,7 @@ enum gv_err gv_registry_set_metadata(struct gv_registry *registry, struct gv_sli
     bool found;
     gv_mutex_lock(&registry->lock);
     const struct gv_registry_view *view = &registry->snapshots.current->view;
-    uint32_t place = place_of(view, url, &found);
+    uint32_t place = gv_view_place_of(view, url, &found);
     const struct gv_worker *worker = found ? &view->workers[place] : NULL;
     if (is_addable(worker, model)) {
         for (uint32_t i = 0; i < worker->model_count; i++) {
@@ -504,9 +499,31 @@ enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slic
     enum gv_err err = begin_change(registry, url, &next, &worker);
     if (err == GV_OK) {
         worker->context_tokens = context_tokens;
+        publish_worker(registry, next, worker);
+    }
+    gv_mutex_unlock(&registry->lock);
+    return err;
+}
+
+enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice url,
+                                  enum gv_rank_routing routing, uint32_t count, uint32_t apis)
+{
+    GV_ASSERT((count > 0) == (routing == GV_RANK_ROUTING_ON));
+    struct gv_registry_snapshot *next;
+    struct gv_worker *worker;
+    gv_mutex_lock(&registry->reclaim_lock);
+    gv_mutex_lock(&registry->lock);
+    enum gv_err err = begin_change(registry, url, &next, &worker);
+    if (err == GV_OK) {
+        worker->rank_routing = routing;
+        worker->rank_apis = apis;
+        err = gv_rank_list_renew(worker, count, &registry->indexes);
+        worker->rank_routing = err == GV_OK ? routing : GV_RANK_ROUTING_NONE;
+        next->view.has_ranks = next->view.has_ranks || count > 0;
         publish(registry, next);
     }
     gv_mutex_unlock(&registry->lock);
+    gv_mutex_unlock(&registry->reclaim_lock);
     return err;
 }
 
@@ -520,7 +537,7 @@ enum gv_err gv_registry_classify_models(struct gv_registry *registry, struct gv_
     if (err == GV_OK) {
         worker->alias_count = alias_count;
         worker->first_adapter = first_adapter;
-        publish(registry, next);
+        publish_worker(registry, next, worker);
     }
     gv_mutex_unlock(&registry->lock);
     return err;
@@ -577,7 +594,7 @@ enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url
     bool found;
     gv_mutex_lock(&registry->lock);
     const struct gv_registry_view *view = &registry->snapshots.current->view;
-    uint32_t place = place_of(view, url, &found);
+    uint32_t place = gv_view_place_of(view, url, &found);
     struct gv_worker gone = found ? view->workers[place] : (struct gv_worker){.index = 0};
     note_departure(registry, &gone); /* before the removal frees the names of its models */
     enum gv_err err =
@@ -588,20 +605,4 @@ enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url
     }
     gv_mutex_unlock(&registry->lock);
     return err;
-}
-
-const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
-                                         struct gv_slice url_or_id)
-{
-    bool found;
-    uint32_t place = place_of(view, url_or_id, &found);
-    if (found) {
-        return &view->workers[place];
-    }
-    for (uint32_t i = 0; i < view->count; i++) {
-        if (gv_slice_is(url_or_id, view->workers[i].id)) {
-            return &view->workers[i];
-        }
-    }
-    return NULL;
 }

@@ -1,6 +1,6 @@
 /* model_list.c - see model_list.h. One allocation has the header, the names, their hashes and their
  * texts, in this order. */
-#include "routing/workers/model_list.h"
+#include "routing/workers/registry/model_list.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/list.h"
