@@ -561,6 +561,9 @@ void api_handle(struct conn *conn)
     bool computes = is_job(conn, path, &endpoint);
     /* That is how a router asks vLLM whether it shuts down; it is a probe like /health. */
     bool is_probe = gv_slice_is(gv_buf_slice(&conn->body), "{\"tokens\":[]}");
+    if (computes && conn->method == GV_METHOD_POST && ranks_answer(conn)) {
+        return;
+    }
     if (canary_is(conn)) {
         canary_reply(conn);
     } else if ((computes && conn->method == GV_METHOD_POST) ||

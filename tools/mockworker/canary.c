@@ -7,15 +7,17 @@ bool canary_is(const struct conn *conn)
     return conn->request_id != NULL && strcmp(conn->request_id, "grapevine-canary") == 0;
 }
 
-/* SGLang's /health_generate ignores the rank, and passes if any scheduler runs. */
+/* SGLang's /health_generate ignores the rank, and passes if any scheduler runs. A request that
+ * names no rank goes to one that is not held. */
 static bool is_held(const struct conn *conn)
 {
     const struct mock_worker *worker = conn->worker;
-    if (conn->method == GV_METHOD_POST) {
+    if (conn->method == GV_METHOD_POST && (conn->has_rank || worker->mock->options.dp_size == 1)) {
         return worker->holds[conn->rank % MOCK_RANKS_MAX] != MOCK_HOLD_NONE;
     }
     for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
-        if (worker->holds[i] != MOCK_HOLD_FROZEN) {
+        if (conn->method == GV_METHOD_POST ? worker->holds[i] == MOCK_HOLD_NONE
+                                           : worker->holds[i] != MOCK_HOLD_FROZEN) {
             return false;
         }
     }

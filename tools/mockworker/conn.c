@@ -112,6 +112,7 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     conn->target = copy(head->target);
     conn->rank = 0;
     conn->has_rank = gv_slice_to_u64(gv_head_find(head, "x-data-parallel-rank"), &conn->rank);
+    conn->has_bad_rank = !conn->has_rank && gv_head_find(head, "x-data-parallel-rank").len > 0;
     struct gv_slice authorization = gv_head_find(head, "authorization");
     if (authorization.data != NULL) {
         conn->authorization = copy(authorization);

@@ -351,20 +351,13 @@ static uint32_t choose_rank(struct mock_worker *worker)
     return profile_choose_rank(scores, count, &worker->rank_turn);
 }
 
-/* The data-parallel rank that the request names. If there is none or it is out of range, the
- * engine chooses one. */
+/* The data-parallel rank that the request names. If there is none, the engine chooses one. */
 static void read_rank(struct job *job)
 {
-    static const char *const names[] = {"data_parallel_rank", "routed_dp_rank"};
-    json_int_t rank =
-        job->conn->has_rank && job->conn->rank < MOCK_RANKS_MAX ? (json_int_t)job->conn->rank : -1;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        const json_t *value = json_object_get(job->body, names[i]);
-        rank = json_is_integer(value) ? json_integer_value(value) : rank;
-        job->names_rank = job->names_rank || json_is_integer(value);
-    }
-    bool known = rank >= 0 && rank < (json_int_t)job->worker->mock->options.dp_size;
-    job->rank = known ? (uint32_t)rank : choose_rank(job->worker);
+    uint64_t rank;
+    job->names_rank =
+        ranks_find_named(job->conn, job->body, &rank) && rank < job->worker->mock->options.dp_size;
+    job->rank = job->names_rank ? (uint32_t)rank : choose_rank(job->worker);
     job->worker->stats.rank_requests[job->rank] += 1;
 }
 

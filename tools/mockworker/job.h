@@ -36,7 +36,7 @@ struct job {
     char *model_json;     /* owned: the model's name with its quotes */
     char id[40];          /* hexadecimal, or the request's own "rid" */
     uint32_t rank;        /* data-parallel rank */
-    bool names_rank;      /* in its body */
+    bool names_rank;      /* in its head or body */
     bool is_prefilled;    /* by another engine */
     uint64_t created_s;
     uint64_t deadline_us; /* for the other leg of a pair; ENGINE_NEVER: none */

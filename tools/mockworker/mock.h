@@ -88,6 +88,14 @@ enum mock_fault_kind {
 };
 
 /* Why a rank starts no request. */
+/* The APIs in which the engine, or a proxy in front of it, ignores the rank that a request names.
+ */
+enum mock_ignored_ranks {
+    MOCK_IGNORES_NONE = 0,
+    MOCK_IGNORES_RESPONSES, /* as vLLM 0.32 does */
+    MOCK_IGNORES_ALL
+};
+
 enum mock_hold {
     MOCK_HOLD_NONE = 0,
     MOCK_HOLD_FROZEN, /* its scheduler has stopped */
@@ -203,6 +211,7 @@ struct mock_stats {
     uint64_t aborts;          /* requests to /abort_request */
     uint64_t stored_requests; /* to /v1/responses/ID */
     uint64_t rank_requests[MOCK_RANKS_MAX];
+    uint64_t rank_tests;
 };
 
 /* Tokens of the prompts of one rank, since the engine's start. */
@@ -242,6 +251,7 @@ struct mock_worker {
     struct mock_stats stats;
     struct mock_lookups lookups[MOCK_RANKS_MAX]; /* of the jobs that were released */
     enum mock_hold holds[MOCK_RANKS_MAX];
+    enum mock_ignored_ranks ignored_ranks;
     bool is_frozen; /* it computes nothing, and reports the following figures of each rank */
     struct sched_load frozen_loads[MOCK_RANKS_MAX];
     struct mock_lookups frozen_lookups[MOCK_RANKS_MAX];
@@ -275,6 +285,7 @@ struct conn {
     char *request_id;           /* owned; NULL without */
     uint64_t rank;              /* that the head names; 0 without */
     bool has_rank;
+    bool has_bad_rank; /* that header is no number */
     enum gv_method method;
     enum conn_state state;
     bool complete; /* the parser has read a whole request */
@@ -353,6 +364,13 @@ bool canary_is(const struct conn *conn);
 /** Respond to a canary, or delay it while it would wait in the engine. */
 void canary_reply(struct conn *conn);
 uint32_t canary_count_waiting(const struct mock_worker *worker, uint32_t rank);
+
+/* ranks.c: the data-parallel rank that a request names. */
+/** Get the rank, unless the request names none or the engine ignores it. `body` may be NULL. */
+bool ranks_find_named(const struct conn *conn, const json_t *body, uint64_t *rank);
+/** Respond if the engine rejects the rank, or if this is a router's test of that. Like a canary,
+ * such a request is no job. Returns whether it has responded. */
+bool ranks_answer(struct conn *conn);
 
 /* kinds.c: paths that only some kinds of engine have. */
 void kinds_reply_props(struct conn *conn);
