@@ -116,9 +116,12 @@ static void watch_rank(struct gv_outlier_check *own, const struct gv_worker *ran
     struct gv_load_report report = {.at_ms = 0};
     (void)gv_load_heard(load, rank->index, &report);
     watch_progress(own, rank, &report, now_ms);
+    const struct gv_freeze *engine = &own->check->outlier_check.freeze;
     struct gv_outlier before = gv_outlier_get(load, rank->index);
-    bool is_out = own->freeze.is_frozen &&
-                  (before.is_ejected || !own->check->outlier_check.freeze.is_suspect);
+    if (engine->is_frozen && !before.is_ejected) {
+        own->freeze = (struct gv_freeze){.since_ms = 0}; /* it may be the last to show progress */
+    }
+    bool is_out = own->freeze.is_frozen && (before.is_ejected || !engine->is_suspect);
     if (is_out != before.is_ejected) {
         gv_outlier_set(load, rank->index,
                        (struct gv_outlier){.is_frozen = is_out, .is_ejected = is_out});

@@ -70,6 +70,7 @@ struct gv_config {
     uint32_t error_code_set; /* `error_codes` as an enum gv_problem_codes */
     uint32_t header_policy_strict;
     uint32_t admission_off;
+    bool rank_routing_off;
     uint32_t hold_tool_calls_off;
     char *config_file; /* "": none */
     /* where each value is from, by the index of its option; see gv_option_source() */
@@ -119,7 +120,7 @@ bool gv_config_has_seeds(const struct gv_config *config);
 /** May the node choose among the data-parallel ranks of a worker? With --dp-aware none has any. */
 static inline bool gv_config_routes_to_ranks(const struct gv_config *config)
 {
-    return config->rank_routing && !config->dp_aware;
+    return !config->rank_routing_off && !config->dp_aware;
 }
 
 #endif
