@@ -20,7 +20,7 @@ DRIVER = Driver(__doc__, "grapevine", "replay")
 def full_name(name: str) -> str:
     """A release or a folder alone stands for its defaults."""
     name = f"{DEFAULT}@{name}" if "@" not in name and (RELEASE.fullmatch(name) or "/" in name) else name
-    check_names("--contenders", (name.partition("@")[0],), [*OURS] if "@" in name else [*OURS, "smg"])
+    check_names("--contenders", (name.partition("@")[0],), [*OURS] if "@" in name else [*OURS, "smg", "vllm-router"])
     return name
 
 
@@ -52,7 +52,8 @@ def h100(
     report: bool = False,
     logs: Path | None = None,
 ) -> None:
-    """--contenders also takes smg, a release such as 0.6.0, a folder of binaries, and mixtures such as dp-aware@0.6.0.
+    """--contenders also takes smg, vllm-router, a release such as 0.6.0, a folder of binaries, and mixtures such as
+    dp-aware@0.6.0. --loads also takes those for data-parallel ranks in lib/load/suites/h100.py.
     --runs repeats each point with the next seeds, --at-once loads run side by side, and --flags go to grapevine.
     --keep saves the points in a folder, such as tools/benchmarks/results, from which the same command resumes.
     --again first drops the named points there, and --report measures nothing. --logs keeps the routers' logs."""

@@ -18,6 +18,7 @@ from launcher.process import Processes
 
 from .. import load_tool_setup
 from ..routers import ROUTERS
+from ..routers import install as install_router
 from ..run import BenchmarkError
 from .fleets.engines import Engines
 from .site import Site
@@ -40,6 +41,7 @@ OPERATOR_KEY = "key-of-the-benchmark"  # to read the views, which need a key whe
 
 TUNED = "tuned"  # stands for the flags that win a rival's search
 SMG = load_tool_setup.Package("smg", ROUTERS[0].version, ">=3.11,<3.14", "0.2 GB")
+VLLM_ROUTER = next(each for each in ROUTERS if each.package == "vllm-router")
 SMG_MESH_HOST, SMG_MESH_DELAY_S = "127.0.0.2", 0.025  # see slow_link.py
 # With these flags, the clients name their sessions.
 SMG_BY_SESSION = "--policy manual --assignment-mode min_group"
@@ -125,6 +127,11 @@ def _knows_all(node: Node, node_count: int, urls: list[str]) -> bool:
     return is_joined and len(workers) >= len(urls) and all(each["status"] == "ready" for each in workers)
 
 
+def _has_workers(port: int, *counts: int) -> bool:
+    text = fetch(port, "/readiness") if responds(port, "/readiness") else ""
+    return any(f'"healthy_workers":{count},' in text for count in counts)
+
+
 def start_smg(start: Start) -> Routers:
     """Its HTTP path matches text, so it needs no tokenizer."""
     group, engines, count, tuning = start.group, start.engines, start.contender.routers, start.contender.tuning
@@ -137,6 +144,7 @@ def start_smg(start: Start) -> Routers:
         flags = f"""launch --policy cache_aware --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
             --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()} --disable-tokenizer-autoload"""
         flags += " --sse-keepalive-secs 0"  # SGLang's tool fails a request whose stream has a comment.
+        flags += " --dp-aware" if engines.ranks > 1 else ""  # Over HTTP it finds the ranks of SGLang, but not of vLLM.
         if count > 1:
             flags += f" --enable-mesh --mesh-server-name n{port} --mesh-host 127.0.0.1 --mesh-port {mesh_port}"
             flags += f" --mesh-advertise-host {SMG_MESH_HOST}"
@@ -144,13 +152,24 @@ def start_smg(start: Start) -> Routers:
         key = [f"--api-key={engines.api_key}"] if engines.api_key else []
         words = [*flags.split(), *tuning.split(), *key, "--worker-urls", *engines.urls]
         router = server.start_in(group, "smg", ["-c", "from smg.cli import main; main()", *words], {})
-
-        def knows_all(port: int = port) -> bool:
-            healthy = f'"healthy_workers":{len(engines.urls)}'
-            return responds(port, "/readiness") and healthy in fetch(port, "/readiness")
-
-        router.wait_until(knows_all)
+        router.wait_until(partial(_has_workers, port, len(engines.urls), len(engines.urls) * engines.ranks))
     return Routers(list(map(url_of, ports)), session_header=SMG_SESSION if SMG_BY_SESSION in tuning else "")
+
+
+def start_vllm_router(start: Start) -> Routers:
+    """Several of them know nothing of each other."""
+    engines = start.engines
+    ports = [free_port() for _ in range(start.contender.routers)]
+    start.group.environment |= {"HF_HUB_OFFLINE": "1"}
+    for port in ports:
+        flags = f"""--policy cache_aware --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
+            --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()}
+            --intra-node-data-parallel-size {engines.ranks} {start.contender.tuning}"""
+        router = start.group.start(
+            *install_router(VLLM_ROUTER), *flags.split(), "--worker-urls", *engines.urls, name="vllm-router"
+        )
+        router.wait_until(partial(_has_workers, port, len(engines.urls) * engines.ranks))
+    return Routers(list(map(url_of, ports)))
 
 
 def start_dynamo(start: Start) -> Routers:
@@ -168,6 +187,7 @@ def start_thunderagent(start: Start) -> Routers:
 
 RIVALS: dict[str, tuple[str, Callable[[Start], Routers]]] = {
     "smg": ("SMG", start_smg),
+    "vllm-router": ("vllm-router", start_vllm_router),
     "dynamo": ("Dynamo KV router", start_dynamo),
     "thunderagent": ("ThunderAgent", start_thunderagent),
 }
@@ -178,6 +198,8 @@ def install(contender: Contender) -> None:
     source = contender.name.partition("@")[2]
     if contender.name == "smg":
         load_tool_setup.install(SMG)
+    elif contender.name == "vllm-router":
+        install_router(VLLM_ROUTER)
     elif (program := contender.program) and not program.exists():
         if not RELEASE.fullmatch(source):
             raise BenchmarkError(f"there is no {program}. Name a release such as 0.6.0, or a folder of binaries.")

@@ -57,6 +57,7 @@ class Engines:
     model: str = MODEL
     tokenizer: Path = Path()  # for the load tools
     dynamo: Dynamo | None = None  # of Dynamo's mockers, which its own routers reach without URLs
+    ranks: int = 1  # the data-parallel ranks of each, for rivals that must be told
 
     @property
     def title(self) -> str:

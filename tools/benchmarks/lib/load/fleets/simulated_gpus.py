@@ -59,7 +59,8 @@ class SimulatedGpus(Fleet):
         if not (tokenizer := re.search("#tokenizer=(.*)", program.text())):
             raise BenchmarkError("the engines were stopped while they started")
         lines = re.findall(r"(?m)^\S+ (http\S+) pid=\d+ model=(\S+) ", program.text())
-        return Engines([url for url, _ in lines], model=lines[0][1], tokenizer=Path(tokenizer[1]))
+        ranks = PROFILES[self.profiles[0]].ranks
+        return Engines([url for url, _ in lines], model=lines[0][1], tokenizer=Path(tokenizer[1]), ranks=ranks)
 
     def settle(self, site: Site, engines: Engines) -> None:
         def is_idle() -> bool:

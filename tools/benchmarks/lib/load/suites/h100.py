@@ -32,6 +32,8 @@ LONG = replace(
 TOOLS = Agents(0, 8000, (4000, 12_000), (100, 900), (30, 150), turns=(15, 40), pause_s=(0.5, 2), ramp_s=30)
 RESEARCH = Agents(0, 1000, (15_000, 45_000), (1000, 3000), (150, 450), turns=(5, 12), pause_s=(2, 8), ramp_s=30)
 
+QUESTIONS = Agents(0, 0, (200, 1000), 0, (50, 350), turns=(1, 1), pause_s=(0, 1), ramp_s=10)
+
 
 class ByRank(Crowd):
     node_flags = (*Crowd.node_flags, "--dp-aware")
@@ -55,6 +57,16 @@ UNFITTED: Loads = {
     "dp-aware-1.3": (("ranks",), 96, ByRank("h100-research-by-rank", RESEARCH)),
 }
 
+# For one and two engines of eight ranks: agents at so many times the caches, and short prompts that never return.
+BY_RANK: Loads = {
+    **{
+        f"{count}x8-{share}": (("ranks",) * count, count * agents, Crowd("h100-agents", AGENTS))
+        for count in (1, 2)
+        for share, agents in ((0.7, 70), (1.3, 130), (2, 200), (4, 400))
+    },
+    "1x8-short": (("ranks",), 64, Crowd("h100-questions", QUESTIONS)),
+}
+
 
 def _lost_percent(runs: Sequence[Record]) -> str:
     return f"{max(each.validity.lost_share for each in runs if each.validity) * 100:.1f}"
@@ -73,4 +85,4 @@ def suite(engine: str) -> Suite:
         columns += [measure, measure.spread("spread")]
     columns += CHATS if any(crowd.chats for _, _, crowd in LOADS.values()) else ()
     columns += [FAILED, RUNS, Column("GPUs waited, %", _lost_percent)]
-    return Suite("h100.jsonl", loads_of(LOADS, engine), columns, SECONDS)
+    return Suite("h100.jsonl", loads_of({**LOADS, **BY_RANK}, engine), columns, SECONDS)
