@@ -88,6 +88,7 @@ nav:
       - LoRA adapter and model affinity: features/adapters.md
       - Session tracking: features/sessions.md
       - KV cache tracking: features/kv-cache.md
+      - Data-parallel ranks: features/ranks.md
       - Sharing KV caches: features/kv-sharing.md
       - Admission control: features/admission-control.md
       - TTFT targets: features/ttft-targets.md

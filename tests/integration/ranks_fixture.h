@@ -74,8 +74,9 @@ static inline bool has_routing(struct gv_world_node *node, const char *routing)
     return gv_process_has_said(&node->process, line);
 }
 
-/* Play three turns of some sessions, which begin together and go through all nodes in turn. Returns
- * the share of the earlier turns' prompts that the engines of `role` have found in their caches. */
+/* Play three turns of some sessions, through all nodes in turn. They begin together, so that they
+ * spread. Later turns come alone, since a queue may outweigh so short a history. Returns the share
+ * of the earlier turns' prompts that the engines of `role` have found in their caches. */
 static inline double play_sessions(struct turn first, const char *role)
 {
     enum {
@@ -94,12 +95,18 @@ static inline double play_sessions(struct turn first, const char *role)
             turn.number = number;
             turn.is_stream = i % 2 == 0;
             fds[i] = post(&world.nodes[(size_t)(i + number) % world.node_count], turn);
+            if (number > 0) {
+                CU_ASSERT_EQUAL(status_of(fds[i]), 200);
+                CU_ASSERT(gv_world_await_idle(&world));
+            }
         }
-        for (int i = 0; i < SESSIONS; i++) {
+        for (int i = 0; i < SESSIONS && number == 0; i++) {
             CU_ASSERT_EQUAL(status_of(fds[i]), 200);
         }
         CU_ASSERT(gv_world_await_idle(&world));
-        CU_ASSERT(world.node_count == 1 || gv_world_await_agreement(&world));
+        if (world.node_count > 1) {
+            CU_ASSERT(gv_world_await_agreement(&world));
+        }
         for (size_t i = 0; i < world.worker_count; i++) {
             struct gv_world_worker *engine = &world.workers[i];
             if (strcmp(engine->role, role) == 0) {

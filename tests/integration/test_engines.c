@@ -153,7 +153,7 @@ static void prefill_and_decode_requests_name_their_ranks(void)
     GV_AWAIT_THAT(gv_world_healthy(node), ==, 4);
     CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     CU_ASSERT_TRUE(gv_world_was_sent(prefill, "\\\"routed_dp_rank\\\":"));
-    CU_ASSERT_FALSE(gv_world_was_sent(prefill, "disagg_prefill_dp_rank"));
+    CU_ASSERT_TRUE(gv_world_was_sent(prefill, "\\\"disagg_prefill_dp_rank\\\":"));
     CU_ASSERT_TRUE(gv_world_was_sent(decode, "\\\"routed_dp_rank\\\":"));
     CU_ASSERT_TRUE(gv_world_was_sent(decode, "\\\"disagg_prefill_dp_rank\\\":"));
     gv_world_end(&world);

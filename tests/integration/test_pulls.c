@@ -166,7 +166,7 @@ static void no_source_is_named_without_the_option_the_tier_or_a_known_rank(void)
     const char *const *engines[] = {ARGS(PEERS), ARGS(ENGINE), ARGS(PEERS, "--dp-size", "2")};
     for (size_t i = 0; i < 3; i++) {
         add_engines(2, engines[i]);
-        add_nodes(1, i == 0 ? NULL : ARGS(PULLS));
+        add_nodes(1, i == 0 ? NULL : ARGS(PULLS, "--rank-routing", "off"));
         CU_ASSERT_FALSE(gv_world_was_sent(move(apis, "").target, SOURCE));
         CU_ASSERT_FALSE(gv_world_has_metric(node, "gv_kv_pulls_total"));
         gv_world_end(&world);
@@ -275,13 +275,20 @@ static void of_a_pair_only_the_prefill_engine_pulls(void)
 
 static void a_rank_is_named_by_its_own_port(void)
 {
-    add_engines(1, ARGS(PEERS, "--profile", "ranks"));
-    gv_world_add_node(&world, ARGS(PULLS, "--dp-aware"));
-    gv_test_outlast_ms(5000);
-    for (int i = 0; i < 6; i++) {
-        GV_ASSERT_THAT(move(apis, "").pulled_tokens, >, MOST_TOKENS);
+    for (int engines = 1; engines <= 2; engines++) {
+        add_engines(engines, ARGS(PEERS, "--profile", "ranks", "--dp-size", "2"));
+        gv_world_add_node(&world, engines == 1 ? ARGS(PULLS, "--dp-aware") : ARGS(PULLS));
+        gv_test_outlast_ms(5000);
+        for (int i = 0; engines == 2 && count_of("introduction") < 6;
+             i++) { /* each pair of ranks */
+            GV_ASSERT_THAT_FATAL(i, <, 200);
+            (void)finish(post(apis, "", ++seed));
+        }
+        for (int i = 0; i < 6; i++) {
+            GV_ASSERT_THAT(move(apis, "").pulled_tokens, >, MOST_TOKENS);
+        }
+        gv_world_end(&world);
     }
-    gv_world_end(&world);
 }
 
 /* Move `count` prompts from the first engine to the second in a burst. */

@@ -67,7 +67,8 @@ static void tenants_and_routing_keys_find_their_rank(void)
     struct turn turn = {.headers = "Authorization: Bearer key-of-the-team\r\n"};
     int rank = rank_for(&world.nodes[0], turn);
     turn.number = 1;
-    CU_ASSERT(rank >= 0 && rank_for(&world.nodes[0], turn) == rank);
+    GV_ASSERT_THAT(rank, >=, 0);
+    CU_ASSERT_EQUAL(rank_for(&world.nodes[0], turn), rank);
     gv_world_end(&world);
 }
 

@@ -65,8 +65,9 @@ static void requests_leave_a_frozen_rank_and_return_when_it_computes(void)
         int fds[] = {post(node, (struct turn){.number = 1, .is_stream = true}),
                      post(&world.nodes[1], (struct turn){.number = 1})};
         gv_test_outlast_ms(30000);
+        CU_ASSERT_EQUAL(status_of(fds[0]), 200);
+        CU_ASSERT_EQUAL(status_of(fds[1]), 200);
         for (int k = 0; k < 6; k++) {
-            CU_ASSERT(k >= 2 || status_of(fds[k]) == 200);
             CU_ASSERT_EQUAL(rank_for(&world.nodes[k % 2], (struct turn){.session = k}), 1 - home);
             CU_ASSERT_EQUAL(gv_world_healthy(&world.nodes[k % 2]), (long)world.worker_count);
         }
@@ -88,7 +89,8 @@ static void an_engine_whose_ranks_all_stop_is_frozen_as_a_whole(void)
     gv_test_outlast_ms(40000);
     CU_ASSERT(gv_process_has_said(&node->process, "worker.frozen"));
     gv_world_control(&world.workers[0], "/_mock/speed", "{\"percent\":100}");
-    CU_ASSERT(status_of(fds[0]) == 200 && status_of(fds[1]) == 200);
+    CU_ASSERT_EQUAL(status_of(fds[0]), 200);
+    CU_ASSERT_EQUAL(status_of(fds[1]), 200);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.rank_frozen"));
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 2);
     gv_world_end(&world);

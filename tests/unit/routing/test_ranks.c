@@ -68,9 +68,12 @@ static void expect_copies(const struct gv_registry_view *view)
         const struct gv_worker *worker = &view->workers[i];
         for (uint32_t k = 0; k < worker->rank_count; k++) {
             const struct gv_worker *rank = &worker->ranks[k];
-            CU_ASSERT(rank->is_rank && rank->rank == k && rank->engine == worker->index);
+            CU_ASSERT(rank->is_rank);
+            CU_ASSERT_EQUAL(rank->rank, k);
+            CU_ASSERT_EQUAL(rank->engine, worker->index);
             CU_ASSERT(gv_slice_is(gv_worker_engine_url(rank->url), worker->url));
-            CU_ASSERT(rank->state == worker->state && rank->models == worker->models);
+            CU_ASSERT_EQUAL(rank->state, worker->state);
+            CU_ASSERT_PTR_EQUAL(rank->models, worker->models);
             CU_ASSERT_EQUAL(rank->capacity_tokens, worker->capacity_tokens / worker->rank_count);
             CU_ASSERT_EQUAL(rank->context_tokens, worker->context_tokens);
             CU_ASSERT_PTR_EQUAL(gv_registry_find_index(view, rank->index), worker);
@@ -95,7 +98,7 @@ static void change_a_worker(uint64_t random)
         : kind == 4 ? gv_registry_set_metadata(registry, url, NULL, "vllm", 1000 * (uint64_t)value)
         : kind == 5 ? gv_registry_set_context(registry, url, value)
                     : set_ranks(worker.url, value);
-    CU_ASSERT(err == GV_OK || err == GV_ENOTFOUND || err == GV_ENOMEM);
+    CU_ASSERT_EQUAL(err == GV_ENOTFOUND || err == GV_ENOMEM ? GV_OK : err, GV_OK);
 }
 
 static void ranks_follow_every_change_of_their_worker_in_every_view(void)
@@ -178,8 +181,11 @@ static void prompts_spread_over_all_targets_and_return_to_their_own(void)
             node.plan.stream = i % 2 == 0;
             node.plan.extra_sequences = policy == 0 ? 0 : i % 3;
             const struct gv_worker *worker = send(query_now(), &held[i]);
-            CU_ASSERT(!worker->is_rank && held[i].has_rank == (worker->rank_count > 0));
-            CU_ASSERT(policy > 0 || held[i].decision.load == 0);
+            CU_ASSERT_FALSE(worker->is_rank);
+            CU_ASSERT_EQUAL(held[i].has_rank, worker->rank_count > 0);
+            if (policy == 0) {
+                CU_ASSERT_EQUAL(held[i].decision.load, 0);
+            }
             expect_sum_of_ranks(worker);
         }
         CU_ASSERT_EQUAL(gv_load_own_total(node.placement.load), TARGETS);
@@ -193,7 +199,8 @@ static void prompts_spread_over_all_targets_and_return_to_their_own(void)
         for (uint32_t i = 0; i < TARGETS; i++) {
             set_prompt(&node, i);
             (void)send(query_now(), &again);
-            CU_ASSERT(again.decision.worker == held[i].decision.worker && again.decision.depth > 0);
+            CU_ASSERT_EQUAL(again.decision.worker, held[i].decision.worker);
+            CU_ASSERT_EQUAL(again.decision.depth, BLOCKS);
             finish(&again, GV_BREAKER_GOOD);
         }
         close_node(&node);
@@ -302,7 +309,8 @@ static void a_worker_has_the_cache_of_all_its_ranks_and_passes_its_slowness_on(v
     CU_ASSERT_EQUAL(gv_tries_worker_capacity(placement->tries, ranked->index), blocks);
     CU_ASSERT_EQUAL(gv_tries_worker_capacity(placement->tries, ranked->ranks[3].index), blocks / 4);
     struct gv_load_belief whole = gv_load_belief(placement->load, ranked->index);
-    CU_ASSERT(whole.is_sized && !whole.is_uncached && whole.trust_permille == GV_TRUST_FULL);
+    CU_ASSERT(whole.is_sized && !whole.is_uncached);
+    CU_ASSERT_EQUAL(whole.trust_permille, GV_TRUST_FULL);
     CU_ASSERT_EQUAL(whole.memory_bytes, gv_load_belief(placement->load, plain->index).memory_bytes);
     GV_ASSERT_THAT(gv_load_belief(placement->load, ranked->ranks[0].index).slowness, >, 2);
     close_node(&node);
