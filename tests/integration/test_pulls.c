@@ -279,6 +279,9 @@ static void a_rank_is_named_by_its_own_port(void)
         add_engines(engines, ARGS(PEERS, "--profile", "ranks", "--dp-size", "2"));
         gv_world_add_node(&world, engines == 1 ? ARGS(PULLS, "--dp-aware") : ARGS(PULLS));
         gv_test_outlast_ms(5000);
+        if (engines == 2) {
+            set_port(&world.workers[1], PEER_PORT + 2);
+        }
         for (int i = 0; engines == 2 && count_of("introduction") < 6;
              i++) { /* each pair of ranks */
             GV_ASSERT_THAT_FATAL(i, <, 200);

@@ -54,7 +54,7 @@ enum gv_err gv_pulling_write(struct gv_request *request, struct gv_buf *object)
     gv_worker_host_for(peer, request->legs[0].endpoint->url, host);
     struct gv_kv_pull_source source = {
         .host = host,
-        .port = gv_engine_cache_told(gv_load_cache(request->proxy->shared->load, peer->index))
+        .port = gv_engine_cache_told(gv_load_cache(request->proxy->shared->load, pull.source))
                     .peer_port};
     gv_random_bytes(&source.id, sizeof source.id);
     return source.port > 0 ? gv_kv_pull_add(object, source) : GV_OK;
