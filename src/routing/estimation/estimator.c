@@ -252,6 +252,22 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
                                      : gv_tier_ends_told(device, host, capacity, engine.farthest));
 }
 
+/* A rank that was given no prompt shows neither misses nor events, so it has no say in these. */
+static void judge_by_used_ranks(struct gv_estimator *estimator, struct gv_estimate *estimate)
+{
+    struct gv_load_belief *after = &estimate->after;
+    bool has_used = false;
+    GV_EACH_TARGET(estimate->worker, rank)
+    {
+        struct gv_load_belief its = gv_load_belief(estimator->options.load, rank->index);
+        if (prompts_of(estimator, rank->index).tokens > 0) {
+            after->is_uncached = its.is_uncached && (!has_used || after->is_uncached);
+            after->events = !has_used || its.events < after->events ? its.events : after->events;
+            has_used = true;
+        }
+    }
+}
+
 /* The cache of a worker with ranks is the sum of theirs, which are set already. What cannot be
  * summed holds for the worker if it holds for all of them. */
 static void sum_caches(struct gv_estimator *estimator, struct gv_estimate *estimate)
@@ -281,6 +297,7 @@ static void sum_caches(struct gv_estimator *estimator, struct gv_estimate *estim
         after->cache_source =
             its.cache_source < after->cache_source ? its.cache_source : after->cache_source;
     }
+    judge_by_used_ranks(estimator, estimate);
     after->trust_permille = (uint32_t)((double)trust / worker->rank_count + 0.5);
     estimate->reported_blocks =
         (uint64_t)((double)capacity * GV_TRUST_FULL / fmax(after->trust_permille, 1));
