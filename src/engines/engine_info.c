@@ -346,7 +346,7 @@ static void set_peer_port(const struct gv_health_check *check, const struct gv_w
         gv_engine_cache_told(gv_load_cache(shared->load, worker->index)).peer_port) {
         /* Event: With --kv-pulls, peers pull prefixes from the worker at this port. With port 0
          * they no longer do. */
-        gv_log(GV_LOG_INFO, "worker.kv_pulls", GV_STR("worker", worker->url),
+        gv_log(GV_LOG_INFO, "worker.kv_pulls", GV_STR("worker", check->url),
                GV_UINT("port", reported->peer_port));
     }
 }

@@ -22,9 +22,10 @@
 #define NEWS_MS     5000 /* an event that is older was replayed from the engine's history */
 
 struct follower {
-    char url[GV_WORKER_URL_MAX];
-    bool is_wanted; /* scratch of update_followers() */
-    bool is_heard;  /* this and the next two: what was logged last */
+    char url[GV_WORKER_URL_MAX]; /* of the worker, also for one of its ranks */
+    int32_t rank;                /* of its `ranks`; -1: none */
+    bool is_wanted;              /* scratch of update_followers() */
+    bool is_heard;               /* this and the next two: what was logged last */
     bool is_silent;
     uint64_t lost_count;
     struct gv_kv_follower core;
@@ -80,13 +81,14 @@ static void follow(struct gv_kv_listener *listener, const struct gv_worker *work
     if (follower == NULL) {
         return; /* the next call tries again */
     }
-    gv_slice_copy_text(gv_slice_text(worker->url), follower->url, sizeof follower->url);
+    gv_slice_copy_text(gv_target_url(worker), follower->url, sizeof follower->url);
+    follower->rank = gv_target_rank(worker);
     follower->core.worker = worker->index;
     follower->core.opened_at_ms = gv_clock_us() / 1000;
     enum gv_err err = gv_kv_stream_open(&follower->core.stream, listener->context, address);
     if (err != GV_OK) {
         /* Event: The node cannot subscribe to the KV cache events of an engine. */
-        gv_log(GV_LOG_WARN, "kv_events.unopened", GV_STR("worker", worker->url),
+        gv_log(GV_LOG_WARN, "kv_events.unopened", GV_STR("worker", follower->url),
                GV_UINT("port", address->events_port), GV_ERR(err));
         gv_mem_free(GV_MEM_TRIE, follower);
         return;
@@ -99,7 +101,8 @@ static bool is_same(const struct follower *follower, const struct gv_worker *wor
                     const struct gv_kv_address *address)
 {
     const struct gv_kv_address *present = &follower->core.stream.address;
-    return strcmp(follower->url, worker->url) == 0 && strcmp(present->host, address->host) == 0 &&
+    return gv_slice_is(gv_target_url(worker), follower->url) &&
+           follower->rank == gv_target_rank(worker) && strcmp(present->host, address->host) == 0 &&
            present->events_port == address->events_port &&
            present->replay_port == address->replay_port;
 }
@@ -159,8 +162,9 @@ static void log_emptied(const struct follower *follower, uint64_t wall_ms)
         return;
     }
     /* Event: The KV cache events of an engine show that its cache was emptied. Its cached prefixes
-     * are forgotten. */
+     * are forgotten. `rank` is its data-parallel rank, or -1. */
     gv_log(GV_LOG_INFO, "worker.cleared", GV_STR("worker", follower->url),
+           GV_INT("rank", follower->rank),
            GV_STR("reason", follower->core.stream.has_restarted
                                 ? "its events began again"
                                 : "it reported that its cache was cleared"));
@@ -193,9 +197,9 @@ static void log_changes(struct follower *follower, uint64_t now_ms)
     if (stream->counters.lost > 2 * follower->lost_count) { /* ever more rarely */
         follower->lost_count = stream->counters.lost;
         /* Event: Some KV cache events of an engine were missed and could not be replayed. The line
-         * becomes rarer as `gaps` grows. */
+         * becomes rarer as `gaps` grows. `rank` is its data-parallel rank, or -1. */
         gv_log(GV_LOG_WARN, "kv_events.lost", GV_STR("worker", follower->url),
-               GV_UINT("gaps", stream->counters.lost),
+               GV_INT("rank", follower->rank), GV_UINT("gaps", stream->counters.lost),
                GV_STR("advice", "give the engine a replay_endpoint, or more buffer_steps"));
     }
 }

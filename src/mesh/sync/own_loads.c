@@ -126,12 +126,17 @@ static bool review_admission(struct gv_mesh *mesh, uint32_t index, uint64_t wall
     char url[GV_WORKER_URL_MAX];
     if (record->backoff_until != 0 && !was_backing_off &&
         gv_registry_url(mesh->options.registry, index, url)) {
+        const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+        const struct gv_worker *worker = gv_registry_find_index(view, index);
+        const struct gv_worker *rank = worker != NULL ? gv_worker_find_rank(worker, index) : NULL;
         /* Event: Admission control queues nothing for this worker's memory for `seconds`, because
-         * that has not helped. */
-        gv_log(GV_LOG_WARN, "admission.backoff", GV_STR("worker", url),
+         * that has not helped. `rank` is its data-parallel rank, or -1. */
+        gv_log(GV_LOG_WARN, "admission.backoff", GV_STR("worker", rank != NULL ? worker->url : url),
+               GV_INT("rank", rank != NULL ? gv_target_rank(rank) : -1),
                GV_UINT("seconds", record->backoff_until - gv_tries_now(swapper.tries, wall_ms)),
                GV_STR("reason", "queueing did not reduce the cache misses, so their cause is not "
                                 "the size of the cache; see vinectl cache"));
+        gv_registry_release(mesh->options.registry, view);
     }
     return has_changed;
 }

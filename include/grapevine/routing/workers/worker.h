@@ -212,6 +212,17 @@ static inline uint32_t gv_target_worker(const struct gv_worker *target)
 /** The URL of the worker's engine: `url` without a rank ("url@3"). Borrowed. */
 struct gv_slice gv_worker_engine_url(const char *url);
 
+/** How operators know a target: by the URL of its worker (borrowed), and its rank or -1. */
+static inline struct gv_slice gv_target_url(const struct gv_worker *target)
+{
+    return target->is_rank ? gv_worker_engine_url(target->url) : gv_slice_text(target->url);
+}
+
+static inline int32_t gv_target_rank(const struct gv_worker *target)
+{
+    return target->is_rank ? (int32_t)target->rank : -1;
+}
+
 /** "prefill" for GV_POOL_PREFILL; and back: false when unknown. */
 const char *gv_pool_name(enum gv_pool pool);
 bool gv_pool_parse(struct gv_slice text, enum gv_pool *pool);
