@@ -605,6 +605,7 @@ struct gv_mesh {
     struct gv_remote_state remote_state;
     struct gv_estimator estimator;
     uint8_t store_states[GV_STORES_MAX + 1]; /* as capacity.c has last seen them */
+    uint16_t logged_trust[GV_WORKERS_MAX];   /* with which capacity.c compares the next one */
     struct gv_tenant_limit_sync tenant_limit_sync;
     struct gv_daily_token_sync daily_token_sync;
     struct gv_reclaim reclaim;

@@ -2,6 +2,7 @@
  * capacity.c - connects the estimator of workers' caches and speeds
  * (routing/estimation/estimator.h) with the sums of other nodes and with the log.
  */
+#include "grapevine/routing/estimation/worker_totals.h"
 #include "grapevine/routing/workers/labels.h"
 #include "mesh/mesh_internal.h"
 
@@ -15,8 +16,9 @@ enum store_state {
 
 static void log_store(struct gv_mesh *mesh, const struct gv_worker *worker)
 {
-    struct gv_store store = gv_store_of(mesh->options.load, worker->index);
-    uint8_t *state = &mesh->store_states[gv_store_number(mesh->options.load, worker->index)];
+    uint32_t index = gv_worker_store_index(worker);
+    struct gv_store store = gv_store_of(mesh->options.load, index);
+    uint8_t *state = &mesh->store_states[gv_store_number(mesh->options.load, index)];
     uint8_t before = *state;
     bool works = gv_store_works(store);
     *state = !store.is_measured ? STORE_UNMEASURED : works ? STORE_WORKS : STORE_FAILS;
@@ -52,7 +54,11 @@ static void on_estimate(void *owner, const struct gv_estimate *estimate)
     }
     uint32_t permille = estimate->after.trust_permille;
     uint32_t last = estimate->before.trust_permille;
+    /* The mean of ranks moves in small steps, one rank at a time, so these are added up. */
+    uint16_t *logged = &((struct gv_mesh *)owner)->logged_trust[worker->index];
+    last = worker->rank_count > 0 && last != GV_TRUST_FULL && *logged > 0 ? *logged : last;
     uint32_t change = permille > last ? permille - last : last - permille;
+    *logged = (uint16_t)(change > last / LOGGED_CHANGE ? permille : last);
     if (change > last / LOGGED_CHANGE) {
         /* Event: The estimate of what a worker's cache really holds has changed. `permille` is its
          * share of the size that the engine has reported. */

@@ -3,8 +3,7 @@
 
 #include "grapevine/base/map.h"
 #include "grapevine/routing/admission/admission.h"
-#include "grapevine/routing/estimation/batch_limit.h"
-#include "grapevine/routing/estimation/stores.h"
+#include "grapevine/routing/estimation/worker_totals.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include "routing/estimation/demand_parts.h"
 #include <math.h>
@@ -173,7 +172,7 @@ static void add_load(struct sample *sample, const struct gv_demand_sources *sour
         fmax(gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count, 1);
     /* At a prefill worker, prompts always wait for other prompts. SGLang states thousands of slots
      * by default, which is no size to scale by. */
-    struct gv_batch_limit limit = gv_batch_limit_of(sources->load, worker->index);
+    struct gv_batch_limit limit = gv_worker_total_batch_limit(sources->load, worker);
     bool holds = limit.is_firm ||
                  (limit.source == GV_SOURCE_ENGINE && limit.requests < GV_DEMAND_USUAL_SLOTS);
     slots = holds && worker->pool != GV_POOL_PREFILL ? limit.requests : GV_LOAD_SLOTS_UNKNOWN;
@@ -215,9 +214,31 @@ static double given_blocks(const struct gv_demand_sources *sources, const struct
                            const struct gv_worker *worker, uint32_t span_ms)
 {
     return row != NULL && span_ms > 0
-               ? (double)gv_tries_blocks_within(sources->tries, row->key, worker->index, span_ms,
-                                                sources->wall_ms)
+               ? (double)gv_worker_total_blocks_within(sources->tries, row->key, worker, span_ms,
+                                                       sources->wall_ms)
                : 0;
+}
+
+/* Add the working set at the index of a worker or a rank. Each has its own
+ * horizon. That of a worker with ranks means nothing unless requests are placed there. */
+static void add_working_set(struct row *row, const struct gv_demand_sources *sources,
+                            const struct gv_demand_options *options, const struct gv_worker *at)
+{
+    struct gv_load_table *load = sources->load;
+    if (!gv_swap_is_size_binding(load, at->index) ||
+        (gv_contention_of(load, at->index) <= 1 && !gv_swap_has_reuse(load, at->index))) {
+        return;
+    }
+    const struct gv_swapper swapper = {sources->tries, load, options->block_bytes};
+    uint32_t span_ms =
+        1000 * gv_working_set_bounds(&swapper, at->index, sources->wall_ms).horizon_s;
+    uint64_t blocks = span_ms > 0 ? gv_tries_blocks_within(sources->tries, row->key, at->index,
+                                                           span_ms, sources->wall_ms)
+                                  : 0;
+    if (at->rank_count == 0 || blocks > 0) {
+        row->sample.horizon_ms = (uint32_t)fmax(row->sample.horizon_ms, span_ms);
+        row->sample.working_bytes += (double)blocks * options->block_bytes;
+    }
 }
 
 /* Add a worker's sessions and its prefix cache; `share` is as in add_load(). */
@@ -229,17 +250,25 @@ static void add_cache(struct row *row, const struct gv_demand_sources *sources,
     struct gv_load_table *load = sources->load;
     uint32_t index = worker->index;
     struct gv_load_belief estimate = gv_load_belief(load, index);
-    double sessions = gv_mean_sessions_of(load, index);
+    double sessions = 0;
+    bool is_size_binding = false;
+    GV_EACH_WITH_RANKS(worker, at)
+    {
+        sessions += gv_mean_sessions_of(load, at->index);
+        /* Contention is a multiple of the cache, of which a rank has its part. */
+        sample->contention +=
+            gv_contention_of(load, at->index) / (at == worker ? 1 : worker->rank_count);
+        is_size_binding |= at->rank_count == 0 && gv_swap_is_size_binding(load, at->index);
+    }
     sample->mean_sessions += share * sessions;
-    sample->contention += gv_contention_of(load, index);
     /* A decode worker receives KV caches, and needs its prefix cache only if most turns skip
      * prefill. */
-    if (!estimate.is_sized || !gv_swap_is_size_binding(load, index) ||
+    if (!estimate.is_sized || !is_size_binding ||
         (worker->pool == GV_POOL_DECODE && sessions <= gv_mean_load_of(load, index) / 2)) {
         return;
     }
     double bytes = (double)gv_tries_worker_capacity(sources->tries, index) * options->block_bytes;
-    struct gv_store store = gv_store_of(load, index);
+    struct gv_store store = gv_store_of(load, gv_worker_store_index(worker));
     double own_bytes = estimate.bytes_per_token *
                        fmax((double)worker->capacity_tokens,
                             (double)gv_engine_cache_told(gv_load_cache(load, index)).host_tokens);
@@ -254,12 +283,9 @@ static void add_cache(struct row *row, const struct gv_demand_sources *sources,
     if (gv_engine_cache_told(gv_load_cache(load, index)).farthest == GV_TIER_DEVICE) {
         add_limit(&sample->cache_tokens, bytes / estimate.bytes_per_token);
     }
-    if (gv_contention_of(load, index) > 1 || gv_swap_has_reuse(load, index)) {
-        const struct gv_swapper swapper = {sources->tries, load, options->block_bytes};
-        uint32_t span_ms =
-            1000 * gv_working_set_bounds(&swapper, index, sources->wall_ms).horizon_s;
-        sample->horizon_ms = (uint32_t)fmax(sample->horizon_ms, span_ms);
-        sample->working_bytes += given_blocks(sources, row, worker, span_ms) * options->block_bytes;
+    GV_EACH_WITH_RANKS(worker, at)
+    {
+        add_working_set(row, sources, options, at);
     }
 }
 

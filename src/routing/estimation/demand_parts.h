@@ -32,7 +32,7 @@ struct sample {
     uint32_t horizon_ms;        /* the longest of its workers; 0: few sessions return */
     double mean_sessions;       /* sum of gv_mean_sessions_of() */
     double waiting;             /* requests in routers */
-    double contention;          /* sum of gv_contention_of() */
+    double contention;          /* sum of gv_contention_of(); of ranks, their mean */
     struct limit cache_tokens;  /* of the workers that have no cache in host memory */
     bool is_active;
 };

@@ -2,6 +2,7 @@
  * requests that have left the model would need at its own engines. */
 #include "routing/estimation/demand_parts.h"
 
+#include "grapevine/routing/estimation/worker_totals.h"
 #include "grapevine/routing/names/names.h"
 #include <string.h>
 
@@ -53,8 +54,8 @@ static void add_worker(struct gv_fallback_load *sum, const struct gv_demand_sour
         struct gv_load load = gv_load_get(sources->load, worker->index);
         sum->requests += (double)load.own_count + load.remote_count;
         sum->kv_bytes += (double)(load.own_kv_bytes + load.remote_kv_bytes);
-        sum->blocks += (double)gv_tries_blocks_within(sources->tries, key, worker->index, span_ms,
-                                                      sources->wall_ms);
+        sum->blocks += (double)gv_worker_total_blocks_within(sources->tries, key, worker, span_ms,
+                                                             sources->wall_ms);
     }
 }
 

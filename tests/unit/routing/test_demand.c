@@ -192,6 +192,62 @@ static void the_working_set_counts_until_its_horizon_has_passed(void)
     end();
 }
 
+/* An engine with `count` ranks of 250 blocks each, among which the node chooses. */
+static uint32_t add_with_ranks(uint32_t count, uint32_t *ranks)
+{
+    const struct gv_load_belief belief = {.service = {.prefill_bytes_per_ms = 0.1},
+                                          .is_sized = true};
+    uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
+    CU_ASSERT_EQUAL(gv_registry_set_ranks(sources.registry, gv_slice_text("http://e0:1"),
+                                          GV_RANK_ROUTING_ON, count, 1),
+                    GV_OK);
+    const struct gv_registry_view *view = gv_registry_acquire(sources.registry);
+    for (uint32_t i = 0; i < count; i++) {
+        ranks[i] = view->workers[0].ranks[i].index;
+        gv_tries_set_capacity(sources.tries, ranks[i], 250);
+        gv_load_believe(sources.load, ranks[i], belief);
+    }
+    gv_registry_release(sources.registry, view);
+    gv_tries_set_capacity(sources.tries, worker, UINT64_C(250) * count);
+    gv_load_believe(sources.load, worker, belief);
+    return worker;
+}
+
+static void the_working_sets_and_sessions_of_ranks_count_in_whole_engines(void)
+{
+    begin();
+    uint32_t ranks[4];
+    uint32_t worker = add_with_ranks(4, ranks);
+    for (uint32_t i = 0; i < 4; i++) {
+        give("regular::m", ranks[i], i + 1, 200);
+        gv_load_swap_state(sources.load, ranks[i])->mean_sessions = 3;
+    }
+    give("regular::m", worker, 5, 100); /* the engine has chosen the rank of this one */
+    gv_load_swap_state(sources.load, worker)->mean_sessions = 1;
+    pass(1000);
+    struct gv_need need = need_of(GV_POOL_REGULAR, "m");
+    CU_ASSERT_DOUBLE_EQUAL(need.parts[GV_DEMAND_WORKING_SET], 0.9 / options.utilization, 0.01);
+    CU_ASSERT_DOUBLE_EQUAL(need.sessions, 13, 0.1);
+    CU_ASSERT_EQUAL(need.ready_engines, 1);
+    end();
+}
+
+/* The engine's own reports have a queue as soon as that rank is full. */
+static void the_batch_limit_of_one_rank_holds_for_all_ranks_of_its_engine(void)
+{
+    begin();
+    uint32_t ranks[4];
+    uint32_t worker = add_with_ranks(4, ranks);
+    gv_load_set_remote(sources.load, worker, 96, 0);
+    gv_load_set_remote(sources.load, ranks[1], 96, 0);
+    set_crowd_ms(worker, 0);
+    show_slots(worker, 11);
+    show_slots(ranks[1], 8);
+    pass(1000);
+    CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 6);
+    end();
+}
+
 /* The store has 2,400 blocks, and each engine 100 of its own. */
 static void a_shared_store_counts_once_however_many_engines_there_are(void)
 {
@@ -360,6 +416,8 @@ GV_SUITE("routing/demand", GV_CASE(the_need_counts_engines_and_ignores_how_many_
          GV_CASE(a_backlog_of_prompts_decides_in_a_prefill_pool),
          GV_CASE(a_shared_store_counts_once_however_many_engines_there_are),
          GV_CASE(the_working_set_counts_until_its_horizon_has_passed),
+         GV_CASE(the_working_sets_and_sessions_of_ranks_count_in_whole_engines),
+         GV_CASE(the_batch_limit_of_one_rank_holds_for_all_ranks_of_its_engine),
          GV_CASE(requests_that_wait_for_a_prefill_or_for_memory_show_no_batch_limit),
          GV_CASE(neither_a_copied_report_nor_a_batch_below_a_recent_one_shows_a_limit),
          GV_CASE(a_cache_in_host_memory_is_advised_only_if_the_running_requests_fit),
