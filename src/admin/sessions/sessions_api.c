@@ -113,6 +113,10 @@ static void add_turn(void *owner, const struct gv_turn_view *view)
     set_text(json, "retry_cause", turn->retry_cause);
     set_text(json, "fallback_reason", turn->fallback_reason);
     set_text(json, "moved_from", turn->has_moved ? view->texts[GV_TURN_MOVED_FROM] : NULL);
+    if (turn->from_rank != turn->to_rank) {
+        set_number(json, "moved_from_dp_rank", turn->from_rank);
+        set_number(json, "moved_to_dp_rank", turn->to_rank);
+    }
     json_array_append_new(listing->turns, json);
     /* The session's current turn comes last, so its row is the one that stays. */
     json_array_clear(listing->sessions);

@@ -11,6 +11,7 @@
 #include "proxy/finish/ttft_reading.h"
 #include "proxy/names/fallback_metrics.h"
 #include "proxy/names/model_plans.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/limits/provider_limits.h"
 #include "proxy/read/limits/tenant_limits.h"
@@ -187,6 +188,8 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .decision = leg->endpoint != NULL ? &leg->reservation.decision : NULL,
         .prefill_decision =
             is_pair && prompt_leg->endpoint != NULL ? &prompt_leg->reservation.decision : NULL,
+        .rank = leg->endpoint != NULL ? gv_leg_rank(leg) : -1,
+        .prefill_rank = prompt_leg->endpoint != NULL ? gv_leg_rank(prompt_leg) : -1,
         .skip = leg->endpoint != NULL ? request->plan.skip : GV_SKIP_NONE,
         .key = leg->endpoint != NULL ? request->plan.legs[leg - request->legs].key : waited_key,
         .predicted_tokens =

@@ -3,6 +3,7 @@
 
 #include "grapevine/http/writer.h"
 #include "proxy/finish/completion.h"
+#include "proxy/place/leg_ranks.h"
 #include <stdio.h>
 
 static enum gv_err append_header(struct gv_buf *out, const char *name, const char *value)
@@ -18,25 +19,28 @@ static enum gv_err append_leg(const struct gv_request *request, const struct gv_
     char match[32];
     char load[16];
     char predicted[32];
+    char rank[16];
+    snprintf(rank, sizeof rank, "%d", (int)gv_leg_rank(leg));
     snprintf(match, sizeof match, "%u/%u", decision->depth, decision->block_count);
     snprintf(load, sizeof load, "%u", decision->load);
     snprintf(predicted, sizeof predicted, "%llu",
              (unsigned long long)gv_completion_predicted(request, leg));
     const struct {
         const char *name;
-        const char *value;
+        const char *value; /* NULL: the header is left out */
     } headers[] = {
         {"rule", gv_rule_name(decision->rule)},
         {"policy", decision->policy},
         {"match", match},
         {"load", load},
         {"predicted-tokens", predicted},
+        {"dp-rank", gv_leg_rank(leg) >= 0 ? rank : NULL},
     };
     enum gv_err err = GV_OK;
     for (size_t i = 0; i < sizeof headers / sizeof headers[0] && err == GV_OK; i++) {
         char name[64];
         snprintf(name, sizeof name, "x-grapevine-%s%s", prefix, headers[i].name);
-        err = append_header(out, name, headers[i].value);
+        err = headers[i].value != NULL ? append_header(out, name, headers[i].value) : GV_OK;
     }
     return err;
 }

@@ -213,8 +213,8 @@ static const char *ttft_result(const struct gv_access_record *record)
  * worker.
  * Field depth: The leading blocks of the prompt that the worker was expected to have cached.
  * Field blocks: All blocks of the prompt; one has --block-bytes.
- * Field load: The requests that all nodes had at the worker, without this one.
- * Field eligible: The number of workers that could have been chosen.
+ * Field load: The requests that all nodes had at the worker, or at its `dp_rank`, without this one.
+ * Field eligible: The number of workers, or of their ranks, that could have been chosen.
  * Field prefill_rule: As `rule`, for the prefill worker; or why the prefill was skipped.
  * Field prefill_depth: As `depth`, for the prefill worker.
  * Field prefill_load: As `load`, for the prefill worker.
@@ -257,6 +257,9 @@ static const char *ttft_result(const struct gv_access_record *record)
  * applies.
  * Field ttft_result: [`met`, `missed` or
  * `unknown`](../monitor/slo-attainment.md#how-requests-count); empty if the request does not count.
+ * Field dp_rank: The data-parallel rank of the worker that the request was sent to; -1 if the
+ * engine has none, or has chosen it.
+ * Field prefill_dp_rank: As `dp_rank`, for the prefill worker.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
  * Field fallback: With `asked_model`: whether a fallback has served the request.
  * Field fallback_reason: With `asked_model`: [why](../serve/providers.md#monitor-overflow),
@@ -316,6 +319,8 @@ static void write_line(const struct gv_access_record *record, enum gv_log_level 
         GV_STR("session", gv_session_id_format(record->session, session)),
         GV_UINT("ttft_target_ms", record->ttft.targets_ms[target_source(record)]),
         GV_STR("ttft_result", ttft_result(record)),
+        GV_INT("dp_rank", record->decision != NULL ? record->rank : -1),
+        GV_INT("prefill_dp_rank", record->prefill_decision != NULL ? record->prefill_rank : -1),
         /* A field without a key ends the line, so the last three fields are logged only if a rule
            for model names has applied. */
         record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)

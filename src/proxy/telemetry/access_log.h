@@ -75,6 +75,7 @@ struct gv_access_record {
     bool is_fallback;                   /* the first choice had no worker, or too long a queue */
     const struct gv_decision *decision; /* that chose the worker; NULL none */
     const struct gv_decision *prefill_decision; /* NULL none */
+    int32_t rank, prefill_rank;                 /* with these decisions: see gv_leg_rank() */
     enum gv_skip skip;                          /* why the prefill was skipped */
     uint64_t
         predicted_tokens; /* cached at the worker that computes the prompt, as the trie predicts */

@@ -9,6 +9,7 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/traceparent.h"
 #include "grapevine/http/writer.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/telemetry/exporter.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include <stdio.h>
@@ -141,6 +142,9 @@ static void describe_leg(const struct gv_leg *leg, struct gv_otlp_attributes *to
         gv_otlp_add_number(to, "http.response.status_code", leg->answer.status);
     }
     gv_otlp_add_text(to, "grapevine.worker", leg->endpoint->url);
+    if (gv_leg_rank(leg) >= 0) {
+        gv_otlp_add_number(to, "grapevine.dp_rank", (uint32_t)gv_leg_rank(leg));
+    }
     gv_otlp_add_text(to, "grapevine.policy", decision->policy);
     gv_otlp_add_text(to, "grapevine.rule", gv_rule_name(decision->rule));
     gv_otlp_add_number(to, "grapevine.prompt_blocks", decision->block_count);

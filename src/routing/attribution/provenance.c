@@ -1,6 +1,7 @@
 /* provenance.c - finds where a prompt was seen before, and what its client has changed; see
  * attribution.h. */
 #include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "grapevine/routing/trie_set/sightings.h"
 #include "routing/attribution/eviction.h"
@@ -18,10 +19,15 @@ struct tracing {
 
 /* ---- who had the prefix? ---- */
 
-static bool has_failed(const struct tracing *tracing, const struct gv_worker *worker)
+/* `index` is that of the worker or of one of its ranks, which may have failed alone. */
+static bool has_failed(const struct tracing *tracing, const struct gv_worker *worker,
+                       uint32_t index)
 {
     const struct gv_provenance_query *query = tracing->query;
-    return gv_worker_is_among(worker, query->excluded, query->excluded_count) ||
+    const struct gv_worker *rank = gv_worker_find_rank(worker, index);
+    return gv_worker_is_among(rank != NULL ? rank : worker, query->excluded,
+                              query->excluded_count) ||
+           (rank != NULL && gv_outlier_get(tracing->placement->load, index).is_ejected) ||
            worker->state != GV_WORKER_READY ||
            gv_breakers_state(tracing->placement->breakers, worker->index) != GV_BREAKER_CLOSED;
 }
@@ -40,7 +46,7 @@ static struct gv_stretch explain(const struct tracing *tracing, uint32_t index, 
     }
     if (worker == NULL || worker->state == GV_WORKER_DRAINING) {
         cause = GV_PREFILL_DRAIN;
-    } else if (has_failed(tracing, worker) ||
+    } else if (has_failed(tracing, worker, index) ||
                stamp <= gv_tries_emptied_at(tracing->placement->tries, index)) {
         cause = GV_PREFILL_FAILURE;
     } else if (index == reservation->decision.worker) {

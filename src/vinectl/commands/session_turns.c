@@ -47,6 +47,10 @@ static void explain_placement(const json_t *turn, json_t *reasons)
     if (json_object_get(turn, "moved_from") != NULL) {
         say(reasons, "moved from %s", from[0] != '\0' ? from : "a worker that is gone");
     }
+    if (json_object_get(turn, "moved_from_dp_rank") != NULL) {
+        say(reasons, "moved from rank %" PRIu64 " to rank %" PRIu64,
+            number_of(turn, "moved_from_dp_rank"), number_of(turn, "moved_to_dp_rank"));
+    }
     if (json_object_get(turn, "fallback_reason") != NULL) {
         say(reasons, "fell back to %s (%s)", text_of(turn, "model"),
             text_of(turn, "fallback_reason"));

@@ -52,6 +52,8 @@ SCHEMAS = {
         retry_cause=Maybe(text("Of the last failed attempt, as in `gv_upstream_errors_total`.")),
         fallback_reason=Maybe(text("Why a fallback serves it.")),
         moved_from=Maybe(text("The worker of the turn before, if that was another; empty if it is gone.")),
+        moved_from_dp_rank=Maybe(integer("The data-parallel rank of the turn before, if only that has changed.")),
+        moved_to_dp_rank=Maybe(integer("The rank of this turn, in that case.")),
     ),
 }
 

@@ -77,8 +77,9 @@ struct gv_turn_facts {
     uint32_t load; /* other requests at the worker that was given the prompt */
     uint32_t prompt_tokens, cached_tokens, output_tokens;
     uint32_t computed_tokens[GV_PREFILL_CAUSE_COUNT];
-    bool is_estimated; /* the engine has not reported both counts of the prompt */
-    bool is_at_limit;  /* it is QUEUED at the node's own limits */
+    bool is_estimated;           /* the engine has not reported both counts of the prompt */
+    bool is_at_limit;            /* it is QUEUED at the node's own limits */
+    uint16_t from_rank, to_rank; /* they differ if it has moved between the ranks of one worker */
 };
 
 /** Orders the turns of a session, and by the tries' `stamp` a client's retries of one turn. */

@@ -66,10 +66,19 @@ static void describe_workers(const struct gv_request *request, struct gv_turn_fa
     if (plan->session.turns == 0 || plan->session.worker == gv_leg_target(first)) {
         return;
     }
-    /* Where one of two turns has skipped the prefill worker, their first legs differ without a
-     * move. */
     const struct gv_worker *before =
         gv_registry_find_index(request->proxy->view, plan->session.worker);
+    if (before != NULL && before->index == first->worker) {
+        /* If the engine has chosen the rank of either turn, nothing is known of a move. */
+        const struct gv_worker *rank = gv_worker_find_rank(before, plan->session.worker);
+        if (rank != NULL && first->reservation.has_rank) {
+            turn->from_rank = (uint16_t)rank->rank;
+            turn->to_rank = (uint16_t)first->reservation.rank;
+        }
+        return;
+    }
+    /* Where one of two turns has skipped the prefill worker, their first legs differ without a
+     * move. */
     turn->has_moved = before == NULL || before->pool == plan->legs[0].pool ||
                       before->pool == GV_POOL_REGULAR || plan->legs[0].pool == GV_POOL_REGULAR;
     if (turn->has_moved && before != NULL) {
