@@ -128,6 +128,7 @@ static const struct command commands[] = {
      "  --target-worker W  as if it were sent with X-SMG-Target-Worker\n"
      "  --priority CLASS  as if it were sent with X-SMG-Priority\n"
      "  --slo-ttft-ms MS  as if it were sent with x-llm-d-slo-ttft-ms\n"
+     "  --dp-rank N  as if it were sent with X-Data-Parallel-Rank\n"
      "  --tenant NAME  as if it were sent with a key of this tenant\n"
      "No engine gets the request. The output also says whether it would be queued, and which model "
      "an alias, split or fallback resolves to. It lists the 20 best candidates, or all with "

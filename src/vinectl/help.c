@@ -102,6 +102,7 @@ static const struct entry flags[] = {
     {FLAGS, NULL, "--target-worker W", "explain: as if it were sent with X-SMG-Target-Worker"},
     {FLAGS, NULL, "--priority CLASS", "explain: as if it were sent with X-SMG-Priority"},
     {FLAGS, NULL, "--slo-ttft-ms MS", "explain: as if it were sent with x-llm-d-slo-ttft-ms"},
+    {FLAGS, NULL, "--dp-rank N", "explain: as if it were sent with X-Data-Parallel-Rank"},
     {FLAGS, NULL, "--tenant NAME", "explain: as if it were sent with a key of this tenant"},
     {FLAGS, NULL, "-h, --help",
      "an overview (-h) or everything (--help); with a command, a topic or the name of a flag, only "

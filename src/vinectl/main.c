@@ -65,6 +65,7 @@ struct values {
     const char *target;
     const char *priority;
     const char *slo_ttft_ms;
+    const char *dp_rank;
     const char *tenant;
     const char *after;
     const char *until;
@@ -103,6 +104,7 @@ static int take_value(struct values *values, int argc, char **argv, int *at)
                                  {"--target-worker", &values->target},
                                  {"--priority", &values->priority},
                                  {"--slo-ttft-ms", &values->slo_ttft_ms},
+                                 {"--dp-rank", &values->dp_rank},
                                  {"--tenant", &values->tenant},
                                  {"--after", &values->after},
                                  {"--mesh-keyring", &values->keyring},
@@ -235,6 +237,7 @@ static enum outcome apply(struct values *values, struct context *context)
     context->target = values->target;
     context->priority = values->priority;
     context->slo_ttft_ms = values->slo_ttft_ms;
+    context->dp_rank = values->dp_rank;
     context->tenant = values->tenant;
     context->after = values->after;
     context->ca = values->ca;

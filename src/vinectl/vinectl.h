@@ -56,6 +56,7 @@ struct context {
     const char *target;      /* --target-worker of explain; NULL: none */
     const char *priority;    /* --priority of explain; NULL: none */
     const char *slo_ttft_ms; /* --slo-ttft-ms of explain; NULL: none */
+    const char *dp_rank;     /* --dp-rank of explain; NULL: none */
     const char *tenant;      /* --tenant of explain; NULL: none */
     const char *until;       /* --for of wait: "converged" or "ready" */
     uint64_t node_count;     /* --nodes of wait: at least so many are alive */

@@ -32,6 +32,7 @@ struct gv_explain_headers {
     struct gv_slice target;      /* X-SMG-Target-Worker */
     struct gv_slice priority;    /* X-SMG-Priority */
     struct gv_slice slo_ttft_ms; /* x-llm-d-slo-ttft-ms */
+    struct gv_slice rank;        /* X-Data-Parallel-Rank */
     struct gv_slice tenant;      /* the tenant that an API key or a trusted header would name */
 };
 

@@ -3,8 +3,9 @@
  *
  * The body is the body of the request. The parameter `endpoint` is the path that the request would
  * be sent to, /v1/chat/completions when absent; `routing_key`, `target_worker` and `priority` stand
- * for the X-SMG- headers of these names, `slo_ttft_ms` for x-llm-d-slo-ttft-ms, and `tenant` for a
- * tenant's key. Nothing is sent to a worker and no state changes.
+ * for the X-SMG- headers of these names, `slo_ttft_ms` for x-llm-d-slo-ttft-ms, `dp_rank` for
+ * X-Data-Parallel-Rank, and `tenant` for a tenant's key. Nothing is sent to a worker and no state
+ * changes.
  */
 #include "admin/admin_internal.h"
 #include "grapevine/api/billing_line.h"
@@ -18,6 +19,16 @@ static const char *url_of(const struct gv_explain *explain, uint32_t index)
 {
     const struct gv_worker *worker = gv_registry_find_index(explain->view, index);
     return worker != NULL ? worker->url : "?";
+}
+
+/* Add the number of the rank that has this index, if one has. */
+static void add_rank(json_t *json, const struct gv_explain *explain, uint32_t index)
+{
+    const struct gv_worker *worker = gv_registry_find_index(explain->view, index);
+    const struct gv_worker *rank = worker != NULL ? gv_worker_find_rank(worker, index) : NULL;
+    if (rank != NULL) {
+        json_object_set_new(json, "dp_rank", json_integer(rank->rank));
+    }
 }
 
 static json_t *why_json(const struct gv_explain_leg *leg, const struct gv_passed_over *passed)
@@ -86,14 +97,20 @@ static json_t *leg_json(const struct gv_admin_parts *parts, const struct gv_expl
                                         "score", candidate->score, "costs", costs));
         add_tokens(json_array_get(candidates, i), parts->shared->load, candidate,
                    leg->prompt_bytes);
+        add_rank(json_array_get(candidates, i), explain, candidate->worker);
     }
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
-                     gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
-                     decision->policy != NULL ? decision->policy : "", "rule",
-                     gv_rule_name(decision->rule), "why", gv_rule_meaning(decision->rule), "depth",
-                     (int)decision->depth, "blocks", (int)decision->block_count, "load",
-                     (int)decision->load, "eligible", (int)decision->eligible_count, "panic",
-                     leg->panics, "candidates", candidates, "passed_over", passed_over_json(leg));
+    json_t *json =
+        json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
+                  gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
+                  decision->policy != NULL ? decision->policy : "", "rule",
+                  gv_rule_name(decision->rule), "why", gv_rule_meaning(decision->rule), "depth",
+                  (int)decision->depth, "blocks", (int)decision->block_count, "load",
+                  (int)decision->load, "eligible", (int)decision->eligible_count, "panic",
+                  leg->panics, "candidates", candidates, "passed_over", passed_over_json(leg));
+    if (leg->worker[0] != '\0') {
+        add_rank(json, explain, decision->worker);
+    }
+    return json;
 }
 
 static json_t *wait_json(const struct gv_explain_wait *wait)
@@ -162,6 +179,7 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
     char target[GV_WORKER_URL_MAX] = "";
     char priority[32] = "";
     char slo_ttft_ms[32] = "";
+    char rank[32] = "";
     char tenant[256] = "";
     (void)gv_slice_copy_text(gv_slice_text(gv_api_default_path()), path, sizeof path);
     (void)gv_request_parameter(request, "endpoint", path, sizeof path);
@@ -169,6 +187,7 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
     (void)gv_request_parameter(request, "target_worker", target, sizeof target);
     (void)gv_request_parameter(request, "priority", priority, sizeof priority);
     (void)gv_request_parameter(request, "slo_ttft_ms", slo_ttft_ms, sizeof slo_ttft_ms);
+    (void)gv_request_parameter(request, "dp_rank", rank, sizeof rank);
     (void)gv_request_parameter(request, "tenant", tenant, sizeof tenant);
     enum gv_api endpoint;
     if (!gv_api_find(gv_slice_text(path), &endpoint)) {
@@ -183,6 +202,7 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
                                          .target = gv_slice_text(target),
                                          .priority = gv_slice_text(priority),
                                          .slo_ttft_ms = gv_slice_text(slo_ttft_ms),
+                                         .rank = gv_slice_text(rank),
                                          .tenant = gv_slice_text(tenant)};
     struct gv_buf body; /* as a worker would get it */
     gv_buf_init(&body, GV_MEM_BUFFER, SIZE_MAX / 2);

@@ -311,10 +311,12 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                        .public_api = gv_public_api_of(&head),
                                        .routing_key = headers.routing_key,
                                        .target = headers.target,
-                                       .ranks = gv_rank_terms_read(api, gv_slice_of(NULL, 0), body),
                                        .now_ms = gv_clock_us() / 1000,
                                        .wall_ms = gv_clock_wall_ms(),
                                        .dry = true};
+    if (gv_route_needs_slot(gv_route_of(GV_METHOD_POST, headers.path))) {
+        query.ranks = gv_rank_terms_read(api, headers.rank, body);
+    }
     const struct gv_model_conditions conditions = {
         .shared = shared, .placement = &placement, .view = explain->view, .query = query};
     if (err == GV_OK) {

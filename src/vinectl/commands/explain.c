@@ -48,6 +48,30 @@ static const json_t *leg_at(const json_t *json, size_t at)
     return json_array_get(json_object_get(json, "legs"), at);
 }
 
+/* Of a leg or a candidate; NULL: it has none. */
+static const json_t *rank_of(const json_t *json)
+{
+    return json_object_get(json, "dp_rank");
+}
+
+/* Do two legs or candidates have the same worker, and the same rank of it or none? */
+static bool is_same_target(const json_t *a, const json_t *b)
+{
+    return strcmp(text_of(a, "worker"), text_of(b, "worker")) == 0 &&
+           (rank_of(a) == rank_of(b) || json_equal(rank_of(a), rank_of(b)));
+}
+
+static const json_t *find_same_candidate(const json_t *leg, const json_t *candidate)
+{
+    const json_t *candidates = json_object_get(leg, "candidates");
+    for (size_t i = 0; i < json_array_size(candidates); i++) {
+        if (is_same_target(json_array_get(candidates, i), candidate)) {
+            return json_array_get(candidates, i);
+        }
+    }
+    return NULL;
+}
+
 /* Does a node see another prefix or load of a candidate than the first node? */
 static bool differs(const json_t *candidate, const json_t *first)
 {
@@ -72,8 +96,8 @@ static void add_costs(struct table *table, const json_t *candidate)
     table_text(table, text);
 }
 
-/* Only a worker with a shared store has these counts. */
-static void add_tokens(struct table *table, const json_t *count)
+/* For a rank, and for the counts of tokens that only a worker with a shared store has. */
+static void add_optional(struct table *table, const json_t *count)
 {
     if (count != NULL) {
         table_number(table, (uint64_t)json_integer_value(count));
@@ -85,8 +109,7 @@ static void add_tokens(struct table *table, const json_t *count)
 static void add_candidate(struct table *table, const char *node, const json_t *leg,
                           const json_t *candidate, const char *mark)
 {
-    const char *worker = text_of(candidate, "worker");
-    bool chosen = strcmp(worker, text_of(leg, "worker")) == 0;
+    bool chosen = is_same_target(candidate, leg);
     char depth[40];
     char score[40];
     snprintf(depth, sizeof depth, "%llu/%llu", (unsigned long long)number_of(candidate, "depth"),
@@ -94,10 +117,11 @@ static void add_candidate(struct table *table, const char *node, const json_t *l
     snprintf(score, sizeof score, "%.1f", json_number_value(json_object_get(candidate, "score")));
     table_text(table, node);
     table_text(table, text_of(leg, "key"));
-    table_text(table, worker);
+    table_text(table, text_of(candidate, "worker"));
+    add_optional(table, rank_of(candidate));
     table_text(table, depth);
-    add_tokens(table, json_object_get(candidate, "loaded_tokens"));
-    add_tokens(table, json_object_get(candidate, "computed_tokens"));
+    add_optional(table, json_object_get(candidate, "loaded_tokens"));
+    add_optional(table, json_object_get(candidate, "computed_tokens"));
     table_number(table, number_of(candidate, "load"));
     table_text(table, score);
     table_text(table, chosen ? text_of(leg, "rule") : "");
@@ -118,9 +142,9 @@ static size_t shown_count(const struct context *context)
 static bool print_candidates(const struct context *context, const struct answers *answers,
                              const json_t *first)
 {
-    static const char *const names[] = {"NODE",    "KEY",       "CANDIDATE", "#DEPTH",
-                                        "#LOADED", "#COMPUTED", "#LOAD",     "#SCORE",
-                                        "CHOSEN",  "DIFFERS",   ">COSTS",    NULL};
+    static const char *const names[] = {"NODE",    "KEY",       "CANDIDATE", "#RANK",  "#DEPTH",
+                                        "#LOADED", "#COMPUTED", "#LOAD",     "#SCORE", "CHOSEN",
+                                        "DIFFERS", ">COSTS",    NULL};
     struct table table;
     table_init(&table, names);
     static const char *const optional[] = {"KEY", NULL};
@@ -133,8 +157,7 @@ static bool print_candidates(const struct context *context, const struct answers
             const json_t *candidate;
             json_array_foreach(json_object_get(leg, "candidates"), at, candidate)
             {
-                const json_t *same = item_with(leg_at(first, l), "candidates", "worker",
-                                               text_of(candidate, "worker"));
+                const json_t *same = find_same_candidate(leg_at(first, l), candidate);
                 bool is_different = json != first && differs(candidate, same);
                 if (json == first || is_different || context->wide) {
                     add_candidate(&table, answers->items[i].node, leg, candidate,
@@ -152,6 +175,7 @@ static bool print_candidates(const struct context *context, const struct answers
     }
     is_valid = is_valid && selection_apply(&selection, &table, NULL);
     if (is_valid) {
+        table_drop_if_empty(&table, "RANK");
         table_drop_if_empty(&table, "LOADED");
         table_drop_if_empty(&table, "COMPUTED");
         table_print(&table, context->headers);
@@ -187,7 +211,7 @@ static void print_passed_over(const struct context *context, const json_t *first
 static size_t print_nodes(const struct context *context, const struct answers *answers,
                           const json_t *first)
 {
-    static const char *const names[] = {"NODE", "KEY",    "WORKER", "#DEPTH",  "#LOAD",
+    static const char *const names[] = {"NODE", "KEY",    "WORKER", "#RANK",   "#DEPTH", "#LOAD",
                                         "RULE", "POLICY", ">WHY",   "DIFFERS", NULL};
     struct table table;
     table_init(&table, names);
@@ -203,11 +227,12 @@ static size_t print_nodes(const struct context *context, const struct answers *a
         const json_t *leg;
         for (size_t l = 0; (leg = leg_at(json, l)) != NULL; l++) {
             const json_t *same = leg_at(first, l);
-            bool is_different = strcmp(text_of(leg, "worker"), text_of(same, "worker")) != 0 ||
+            bool is_different = !is_same_target(leg, same) ||
                                 strcmp(text_of(leg, "rule"), text_of(same, "rule")) != 0;
             table_text(&table, answers->items[i].node);
             table_text(&table, text_of(leg, "key"));
             table_text(&table, text_of(leg, "worker"));
+            add_optional(&table, rank_of(leg));
             table_number(&table, number_of(leg, "depth"));
             table_number(&table, number_of(leg, "load"));
             table_text(&table, text_of(leg, "rule"));
@@ -217,6 +242,7 @@ static size_t print_nodes(const struct context *context, const struct answers *a
         }
     }
     if (!context->json) {
+        table_drop_if_empty(&table, "RANK");
         table_print(&table, context->headers);
     }
     table_deinit(&table);
@@ -373,7 +399,9 @@ static char *make_path(const struct context *context, struct gv_slice body)
     char *aimed = request_path_with(keyed, "target_worker", context->target);
     char *classed = request_path_with(aimed, "priority", context->priority);
     char *timed = request_path_with(classed, "slo_ttft_ms", context->slo_ttft_ms);
-    char *path = request_path_with(timed, "tenant", context->tenant);
+    char *ranked = request_path_with(timed, "dp_rank", context->dp_rank);
+    char *path = request_path_with(ranked, "tenant", context->tenant);
+    free(ranked);
     free(timed);
     free(classed);
     free(aimed);
