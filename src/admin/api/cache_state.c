@@ -1,7 +1,7 @@
 /* cache_state.c - see cache_state.h. */
 #include "admin/api/cache_state.h"
 
-#include "grapevine/routing/estimation/batch_limit.h"
+#include "grapevine/routing/estimation/worker_totals.h"
 #include "grapevine/routing/workers/labels.h"
 #include <stdio.h>
 
@@ -44,6 +44,35 @@ static json_t *events_json(const struct gv_cache_events *events)
         set_number(json, "forgets_after_s", age_s(events->watermark));
     }
     return json;
+}
+
+/* The events of all ranks together. The age is that of the latest, and the rank that drops prefixes
+ * soonest gives the watermark. */
+static struct gv_cache_events sum_events(struct gv_load_table *load, const struct gv_worker *worker)
+{
+    struct gv_cache_events sum = {.heard_at_ms = 0};
+    GV_EACH_TARGET(worker, target)
+    {
+        struct gv_cache_events its = gv_engine_cache_events(gv_load_cache(load, target->index));
+        sum.heard_at_ms = its.heard_at_ms > sum.heard_at_ms ? its.heard_at_ms : sum.heard_at_ms;
+        sum.watermark = its.watermark > sum.watermark ? its.watermark : sum.watermark;
+        sum.is_backlogged |= its.is_backlogged;
+        for (enum gv_tier tier = GV_TIER_DEVICE; tier < GV_TIER_COUNT; tier++) {
+            sum.tokens[tier] += its.tokens[tier];
+        }
+    }
+    return sum;
+}
+
+static uint32_t last_emptied_at(struct gv_tries *tries, const struct gv_worker *worker)
+{
+    uint32_t last = 0;
+    GV_EACH_WITH_RANKS(worker, at)
+    {
+        uint32_t stamp = gv_tries_emptied_at(tries, at->index);
+        last = stamp > last ? stamp : last;
+    }
+    return last;
 }
 
 /* Where the size of a cache is known from, and in words, what follows from that. */
@@ -132,14 +161,15 @@ static json_t *estimates_json(const struct gv_proxy_shared *shared, const struct
     struct gv_cache_told engine = gv_engine_cache_told(gv_load_cache(shared->load, worker->index));
     double tokens = has_cache ? cache_tokens_of(shared, worker, belief, engine.host_tokens) : 0;
     double prefill = 1000 * belief->service.prefill_bytes_per_ms / belief->bytes_per_token;
-    uint32_t limit = gv_batch_limit_of(shared->load, worker->index).requests;
+    struct gv_batch_limit total = gv_worker_total_batch_limit(shared->load, worker);
+    uint32_t limit = total.requests;
     enum gv_source source = belief->is_uncached ? GV_SOURCE_MEASURED : belief->cache_source;
     json_t *cache =
         json_pack("{s:I, s:o, s:s}", "tokens", (json_int_t)llround(tokens), "block_tokens",
                   count_json(engine.block_tokens), "source", gv_source_name(source));
     json_t *batch =
         json_pack("{s:o, s:s}", "requests", count_json(limit != GV_LOAD_SLOTS_UNKNOWN ? limit : 0),
-                  "source", gv_source_name(belief->batch_source));
+                  "source", gv_source_name(total.source));
     json_t *speed = json_pack(
         "{s:I, s:f, s:s}", "prefill_tokens_per_s", (json_int_t)llround(prefill), "output_token_ms",
         belief->service.token_ms, "source", gv_source_name(belief->speed_source));
@@ -158,15 +188,26 @@ static json_t *store_json(struct gv_store store, struct gv_slice label)
                      store.is_measured, "works", gv_store_works(store));
 }
 
+void gv_cache_state_add_rank(json_t *json, const struct gv_proxy_shared *shared,
+                             const struct gv_worker *worker)
+{
+    struct gv_load_belief belief = gv_load_belief(shared->load, worker->index);
+    struct gv_cache_events events = sum_events(shared->load, worker);
+    json_object_set_new(json, "trust", json_real((double)belief.trust_permille / GV_TRUST_FULL));
+    json_object_set_new(json, "kv_events_state", json_string(event_states[belief.events].name));
+    if (events.heard_at_ms > 0) {
+        json_object_set_new(json, "kv_events", events_json(&events));
+    }
+}
+
 void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
                         const struct gv_worker *worker)
 {
     uint32_t index = worker->index;
     struct gv_load_belief belief = gv_load_belief(shared->load, index);
-    struct gv_cache_events events = gv_engine_cache_events(gv_load_cache(shared->load, index));
-    json_object_set_new(json, "trust", json_real((double)belief.trust_permille / GV_TRUST_FULL));
+    gv_cache_state_add_rank(json, shared, worker);
     bool is_off = gv_load_is_cache_off(shared->load, index);
-    set_reason(json, &belief, is_off, gv_tries_emptied_at(shared->tries, index));
+    set_reason(json, &belief, is_off, last_emptied_at(shared->tries, worker));
     json_object_set_new(json, "prefix_caching", json_boolean(!belief.is_uncached && !is_off));
     set_number(json, "prefill_bytes_per_s", (uint64_t)(belief.service.prefill_bytes_per_ms * 1000));
     json_object_set_new(json, "prefill_speed_assumed", json_boolean(!belief.has_prefill_speed));
@@ -175,13 +216,9 @@ void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
     json_object_set_new(json, "cache_tiers",
                         tiers_json(gv_tries_tiers(shared->tries, index),
                                    gv_tries_worker_capacity(shared->tries, index), &belief));
-    json_object_set_new(
-        json, "kv_store",
-        store_json(gv_store_of(shared->load, index), gv_worker_label(worker, GV_LABEL_KV_STORE)));
-    json_object_set_new(json, "kv_events_state", json_string(event_states[belief.events].name));
-    if (events.heard_at_ms > 0) {
-        json_object_set_new(json, "kv_events", events_json(&events));
-    }
+    json_object_set_new(json, "kv_store",
+                        store_json(gv_store_of(shared->load, gv_worker_store_index(worker)),
+                                   gv_worker_label(worker, GV_LABEL_KV_STORE)));
     json_object_set_new(json, "estimates",
                         estimates_json(shared, worker, &belief, !belief.is_uncached && !is_off));
 }

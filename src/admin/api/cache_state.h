@@ -12,4 +12,8 @@
 void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
                         const struct gv_worker *worker);
 
+/** Add those of them that may differ between the ranks of an engine. `worker` may be a rank. */
+void gv_cache_state_add_rank(json_t *json, const struct gv_proxy_shared *shared,
+                             const struct gv_worker *worker);
+
 #endif

@@ -8,11 +8,13 @@
 #include "admin/api/cache_state.h"
 #include "admin/api/link_state.h"
 #include "admin/api/queue_state.h"
+#include "admin/api/rank_state.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/net/wall_clock.h"
+#include "grapevine/routing/estimation/worker_totals.h"
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/panic.h"
 #include "grapevine/routing/workers/labels.h"
@@ -305,9 +307,56 @@ static uint64_t blocks_of(struct gv_tries *tries, const struct gv_tries_tree *tr
 {
     uint64_t blocks = 0;
     for (uint32_t i = 0; i < tree_count; i++) {
-        blocks += gv_tries_worker_blocks(tries, trees[i].key, worker->index);
+        blocks += gv_worker_total_blocks(tries, trees[i].key, worker);
     }
     return blocks;
+}
+
+/* The figures that a worker and a rank both have. */
+static void add_use(json_t *json, const struct gv_admin_parts *parts,
+                    const struct gv_worker *worker, uint64_t blocks)
+{
+    const struct gv_proxy_shared *shared = parts->shared;
+    struct gv_load load = gv_load_get(shared->load, worker->index);
+    json_object_set_new(json, "in_flight", number(load.own_count + load.remote_count));
+    json_object_set_new(json, "in_flight_here", number(load.own_count));
+    json_object_set_new(json, "sequences", number(gv_load_sequences(load)));
+    json_object_set_new(json, "queued_bytes", number(load.own_bytes + load.remote_bytes));
+    json_object_set_new(json, "kv_bytes", number(load.own_kv_bytes + load.remote_kv_bytes));
+    json_object_set_new(json, "frozen",
+                        json_boolean(gv_outlier_get(shared->load, worker->index).is_frozen));
+    json_object_set_new(json, "capacity_tokens", number(worker->capacity_tokens));
+    json_object_set_new(json, "capacity_blocks",
+                        number(gv_tries_worker_capacity(shared->tries, worker->index)));
+    gv_queue_state_add_worker(json, shared, worker);
+    json_t *report = gv_engine_report_json(parts, worker);
+    if (report != NULL) {
+        json_object_set_new(json, "engine", report);
+    }
+    json_object_set_new(json, "blocks", number(blocks));
+}
+
+static void add_ranks(json_t *json, const struct gv_admin_parts *parts,
+                      const struct gv_tries_tree *trees, uint32_t tree_count,
+                      const struct gv_worker *worker)
+{
+    if (worker->rank_routing == GV_RANK_ROUTING_NONE) {
+        return;
+    }
+    json_t *ranks = json_array();
+    for (uint32_t i = 0; i < worker->rank_count; i++) {
+        const struct gv_worker *rank = &worker->ranks[i];
+        json_t *one = json_pack("{s:I}", "dp_rank", (json_int_t)rank->rank);
+        add_use(one, parts, rank, blocks_of(parts->shared->tries, trees, tree_count, rank));
+        gv_cache_state_add_rank(one, parts->shared, rank);
+        json_array_append_new(ranks, one);
+    }
+    json_object_set_new(json, "data_parallel",
+                        json_pack("{s:I, s:s, s:s, s:o, s:o}", "size",
+                                  (json_int_t)gv_rank_state_count(parts->shared, worker), "routing",
+                                  gv_rank_routing_name(worker->rank_routing), "reason",
+                                  gv_rank_state_reason(worker), "ignored_apis",
+                                  gv_rank_state_ignored_apis(worker), "ranks", ranks));
 }
 
 /* Are requests sent to unfit workers, because there are no others? See routing/health/panic.h. */
@@ -336,35 +385,20 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
     json_t *workers = json_array();
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        struct gv_load load = gv_load_get(shared->load, worker->index);
         json_t *json = gv_workers_api_json(parts, worker);
         if (json != NULL) {
             json_object_set_new(json, "source", json_string(gv_worker_origin_name(worker)));
-            json_object_set_new(json, "in_flight", number(load.own_count + load.remote_count));
-            json_object_set_new(json, "in_flight_here", number(load.own_count));
-            json_object_set_new(json, "sequences", number(gv_load_sequences(load)));
-            json_object_set_new(json, "queued_bytes", number(load.own_bytes + load.remote_bytes));
-            json_object_set_new(json, "kv_bytes", number(load.own_kv_bytes + load.remote_kv_bytes));
+            add_use(json, parts, worker, blocks_of(shared->tries, trees, tree_count, worker));
             json_object_set_new(json, "slowness",
                                 json_real(gv_load_belief(shared->load, worker->index).slowness));
             struct gv_outlier outlier = gv_outlier_get(shared->load, worker->index);
-            json_object_set_new(json, "frozen", json_boolean(outlier.is_frozen));
             json_object_set_new(json, "stalled_s", number(outlier.stalled_s));
             json_object_set_new(json, "slow_ratio", json_real(outlier.slow_ratio));
             json_object_set_new(json, "breaker",
                                 json_string(gv_breaker_state_name(
                                     gv_breakers_state(shared->breakers, worker->index))));
-            json_object_set_new(json, "capacity_tokens", number(worker->capacity_tokens));
-            json_object_set_new(json, "capacity_blocks",
-                                number(gv_tries_worker_capacity(shared->tries, worker->index)));
             gv_cache_state_add(json, shared, worker);
-            gv_queue_state_add_worker(json, shared, worker);
-            json_t *report = gv_engine_report_json(parts, worker);
-            if (report != NULL) {
-                json_object_set_new(json, "engine", report);
-            }
-            json_object_set_new(json, "blocks",
-                                number(blocks_of(shared->tries, trees, tree_count, worker)));
+            add_ranks(json, parts, trees, tree_count, worker);
         }
         json_array_append_new(workers, json);
     }
@@ -384,7 +418,7 @@ static json_t *workers_of_trie(const struct gv_proxy_shared *shared,
 {
     json_t *json = json_array();
     for (uint32_t i = 0; i < view->count; i++) {
-        uint64_t blocks = gv_tries_worker_blocks(shared->tries, key, view->workers[i].index);
+        uint64_t blocks = gv_worker_total_blocks(shared->tries, key, &view->workers[i]);
         if (blocks > 0) {
             json_array_append_new(json, json_pack("{s:s, s:I}", "worker", view->workers[i].url,
                                                   "blocks", (json_int_t)blocks));

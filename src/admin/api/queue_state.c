@@ -77,21 +77,58 @@ struct working_set {
     uint32_t horizon_ms;
 };
 
-/* Over all keys, since the adapters of a model share its cache. false: the size is not known. */
-static bool find_working_set(const struct gv_proxy_shared *shared, uint32_t worker,
+static uint64_t running_blocks(const struct gv_swapper *swapper, uint32_t index)
+{
+    struct gv_load load = gv_load_get(swapper->load, index);
+    return (load.own_kv_bytes + load.remote_kv_bytes) / swapper->block_bytes;
+}
+
+/* Over all keys, since the adapters of a model share its cache. */
+static struct gv_working_set measure_target(const struct gv_swapper *swapper, uint32_t index)
+{
+    struct gv_working_set found = gv_working_set_of(swapper, NULL, index, gv_clock_wall_ms());
+    if (!gv_swap_has_reuse(swapper->load, index)) { /* only the requests that run count */
+        found.blocks = running_blocks(swapper, index);
+        found.horizon_s = 0;
+    }
+    return found;
+}
+
+/* The sums over the ranks, with their longest horizon, and the prompts whose rank the engine has
+ * chosen. The running requests at the worker's index include those of its ranks, so they are only a
+ * lower bound. */
+static struct gv_working_set measure_ranks(const struct gv_swapper *swapper,
+                                           const struct gv_worker *worker)
+{
+    struct gv_working_set sum = {.blocks = 0};
+    GV_EACH_TARGET(worker, rank)
+    {
+        struct gv_working_set its = measure_target(swapper, rank->index);
+        sum.blocks += its.blocks;
+        sum.limit += its.limit;
+        sum.horizon_s = its.horizon_s > sum.horizon_s ? its.horizon_s : sum.horizon_s;
+    }
+    if (gv_swap_has_reuse(swapper->load, worker->index)) {
+        uint32_t oldest =
+            gv_working_set_bounds(swapper, worker->index, gv_clock_wall_ms()).oldest_stamp;
+        sum.blocks += gv_tries_blocks_since(swapper->tries, NULL, worker->index, oldest);
+    }
+    uint64_t running = running_blocks(swapper, worker->index);
+    sum.blocks = sum.blocks > running ? sum.blocks : running;
+    return sum;
+}
+
+/* `worker` may be a rank. false: the size is not known. */
+static bool find_working_set(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
                              struct working_set *set)
 {
-    uint64_t capacity = gv_tries_worker_capacity(shared->tries, worker);
-    if (!gv_load_belief(shared->load, worker).is_sized || capacity == 0) {
+    uint64_t capacity = gv_tries_worker_capacity(shared->tries, worker->index);
+    if (!gv_load_belief(shared->load, worker->index).is_sized || capacity == 0) {
         return false;
     }
     const struct gv_swapper swapper = {shared->tries, shared->load, shared->config->block_bytes};
-    struct gv_working_set found = gv_working_set_of(&swapper, NULL, worker, gv_clock_wall_ms());
-    if (!gv_swap_has_reuse(shared->load, worker)) { /* only the requests that run count */
-        struct gv_load load = gv_load_get(shared->load, worker);
-        found.blocks = (load.own_kv_bytes + load.remote_kv_bytes) / shared->config->block_bytes;
-        found.horizon_s = 0;
-    }
+    struct gv_working_set found = worker->rank_count > 0 ? measure_ranks(&swapper, worker)
+                                                         : measure_target(&swapper, worker->index);
     *set = (struct working_set){.blocks = found.blocks,
                                 .share = (double)found.blocks / (double)capacity,
                                 .limit_share = (double)found.limit / (double)capacity,
@@ -103,7 +140,7 @@ void gv_queue_state_add_worker(json_t *json, const struct gv_proxy_shared *share
                                const struct gv_worker *worker)
 {
     struct working_set set;
-    if (find_working_set(shared, worker->index, &set)) {
+    if (find_working_set(shared, worker, &set)) {
         json_object_set_new(json, "working_set_blocks", json_integer((json_int_t)set.blocks));
         json_object_set_new(json, "working_set_share", json_real(set.share));
         json_object_set_new(json, "working_set_limit_share", json_real(set.limit_share));
@@ -115,7 +152,7 @@ double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
                                     const struct gv_worker *worker)
 {
     struct working_set set;
-    return find_working_set(shared, worker->index, &set) ? set.share : 0;
+    return find_working_set(shared, worker, &set) ? set.share : 0;
 }
 
 /* ---- queues ---- */
@@ -305,7 +342,7 @@ static void copy_working_sets(const struct gv_proxy_shared *shared)
     gv_metric_retain(&horizon_family, is_sized, &(struct sizes){view, shared->load});
     for (uint32_t i = 0; i < view->count; i++) {
         struct working_set set;
-        if (find_working_set(shared, view->workers[i].index, &set)) {
+        if (find_working_set(shared, &view->workers[i], &set)) {
             SET(working_set_family, set.share, view->workers[i].url);
             SET(limit_family, set.limit_share, view->workers[i].url);
             SET(horizon_family, (double)set.horizon_ms / 1000, view->workers[i].url);

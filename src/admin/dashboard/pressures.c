@@ -120,22 +120,33 @@ static double expected_wait_ms(const struct gv_service_time *service, const stru
 
 /* The estimate of the size falls only when histories miss, so a low one shows by itself that the
  * cache is short. Reuse cannot confirm that, because the horizon in which it counts falls too. */
-static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
-                           const struct gv_load_belief *belief)
+static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv_worker *worker)
 {
+    struct gv_load_belief belief = gv_load_belief(shared->load, worker->index);
     bool has_reuse = gv_swap_has_reuse(shared->load, worker->index);
-    if (has_reuse && (belief->is_uncached || gv_load_is_cache_off(shared->load, worker->index))) {
+    if (has_reuse && (belief.is_uncached || gv_load_is_cache_off(shared->load, worker->index))) {
         return true;
     }
     if (!gv_swap_is_size_binding(shared->load, worker->index)) {
         return false;
     }
-    if (!belief->is_unsized && belief->trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) {
+    if (!belief.is_unsized && belief.trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) {
         return true;
     }
     /* The cache may be larger than the engine says, so an overflow counts only with misses. */
     return has_reuse && gv_contention_of(shared->load, worker->index) > 0 &&
            gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
+}
+
+/* Each data-parallel rank has its own cache. Half of them speak for the engine. */
+static bool are_caches_short(const struct gv_proxy_shared *shared, const struct gv_worker *worker)
+{
+    uint32_t count = 0;
+    GV_EACH_TARGET(worker, target)
+    {
+        count += is_cache_short(shared, target);
+    }
+    return count > 0 && 2 * count >= worker->rank_count;
 }
 
 static void add_worker(struct model *model, const struct gv_proxy_shared *shared,
@@ -167,7 +178,7 @@ static void add_worker(struct model *model, const struct gv_proxy_shared *shared
     model->pace.expected_ms +=
         (double)waiting * expected_wait_ms(&belief.service, &load, held - waiting, waiting);
     if (waiting + sum->queued > 0) {
-        sum->missing_count += is_cache_short(shared, worker, &belief);
+        sum->missing_count += are_caches_short(shared, worker);
     }
     double slowness = fmax(gv_outlier_get(shared->load, worker->index).slow_ratio, 1);
     sum->slowness_sum += slowness;

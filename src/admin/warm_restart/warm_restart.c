@@ -153,9 +153,11 @@ bool gv_warm_restart_note_run(struct gv_warm_restart *warm, const struct gv_work
     if (!has_restarted) {
         return false;
     }
-    /* Event: The engine has restarted while this node was down, so its prefixes and
-     * measurements from `routing.state` are forgotten. */
-    gv_log(GV_LOG_INFO, "routing.outdated", GV_STR("worker", worker->url));
+    if (!worker->is_rank) {
+        /* Event: The engine has restarted while this node was down, so its prefixes and
+         * measurements from `routing.state` are forgotten. */
+        gv_log(GV_LOG_INFO, "routing.outdated", GV_STR("worker", worker->url));
+    }
     /* What other nodes have given the new run since then stays. */
     *eviction = (struct gv_operation){.kind = GV_OPERATION_REMOVE,
                                       .key = "*",

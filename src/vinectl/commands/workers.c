@@ -1,8 +1,9 @@
 /*
  * workers.c - vinectl workers: the workers with their state, load and cached blocks; with -o wide
- * also the load that each engine reported last.
+ * also the load that each engine reported last, and its data-parallel ranks.
  */
 #include "vinectl/ask.h"
+#include "vinectl/commands/worker_ranks.h"
 #include "vinectl/commands/worker_verbs.h"
 #include "vinectl/selection.h"
 #include "vinectl/table.h"
@@ -161,6 +162,10 @@ static void add_reason_column(struct table *table, const json_t *worker, bool is
         reason = text;
     } else if (reason[0] == '\0' && flag_of(worker, "frozen")) {
         reason = "frozen, but no other worker can take its requests";
+    } else if (reason[0] == '\0' && worker_ranks_count_frozen(worker) > 0) {
+        snprintf(text, sizeof text, "%zu of its ranks frozen; -o wide lists them",
+                 worker_ranks_count_frozen(worker));
+        reason = text;
     } else if (reason[0] == '\0' && number_of(worker, "stalled_s") > 0) {
         snprintf(text, sizeof text, "stalled for about %llu s, and has recovered",
                  (unsigned long long)number_of(worker, "stalled_s"));
@@ -272,6 +277,9 @@ static enum outcome list(const struct context *context)
                    good ? "healthy" : "DEGRADED", ready, total, text_of(json, "node"),
                    total == 0 ? "; see vinectl workers --help to add or undrain one" : "");
         print_warnings(json, avoided);
+        if (context->wide) {
+            worker_ranks_print(json_object_get(json, "workers"), context->headers);
+        }
     }
     table_deinit(&table);
     json_decref(json);

@@ -171,6 +171,31 @@ ROUTING: Members = {
     "engine": Maybe(ref("EngineLoad")),
 }
 
+OF_RANK = (
+    "in_flight in_flight_here sequences queued_bytes kv_bytes blocks capacity_tokens capacity_blocks trust "
+    "kv_events_state kv_events engine"
+)
+
+DATA_PARALLEL = record(
+    """Of an engine with data-parallel ranks, unless these are workers of their own. The worker's other members
+    describe the whole engine.""",
+    size=integer("The number of its ranks."),
+    routing=word("on, off, policy, cluster, ignored", "Whether this node chooses among them, or why not."),
+    reason=text("The same in words."),
+    ignored_apis=array(
+        word("chat, completions, responses, messages"), "Those in which the engine is known to ignore the choice."
+    ),
+    ranks=array(
+        record(
+            dp_rank=integer("Its number."),
+            frozen=flag("It computes nothing, so the other ranks get its requests."),
+            **{name: ROUTING[name] for name in OF_RANK.split()},
+            **WORKING_SET,
+        ),
+        "The worker's figures for each rank; empty unless `routing` is `on`.",
+    ),
+)
+
 
 def optional(schema: Json) -> Maybe:
     """In what describes a worker, null counts as absent."""
@@ -203,7 +228,12 @@ RANK_COUNTS = """dp_rank num_running_reqs num_waiting_reqs num_waiting_uncached_
 
 SCHEMAS: dict[str, Json] = {
     "Worker": record("A worker, with the fields that SMG has and some more.", **WORKER),
-    "WorkerDetails": record("A worker, and what routing believes about its load and its cache.", **WORKER, **ROUTING),
+    "WorkerDetails": record(
+        "A worker, and what routing believes about its load and its cache.",
+        **WORKER,
+        **ROUTING,
+        data_parallel=Maybe(DATA_PARALLEL),
+    ),
     "WorkerSpec": record(
         """What describes a worker. Null counts as absent. Letter case, `_` and `-` in the names of fields mean nothing,
         so `workerType` is `worker_type`. Unknown fields have no effect.""",

@@ -1,0 +1,43 @@
+/* rank_state.c - see rank_state.h. */
+#include "admin/api/rank_state.h"
+
+#include "grapevine/api/api.h"
+
+uint32_t gv_rank_state_count(const struct gv_proxy_shared *shared, const struct gv_worker *worker)
+{
+    return worker->rank_count > 0
+               ? worker->rank_count
+               : gv_engine_cache_told(gv_load_cache(shared->load, worker->index)).rank_count;
+}
+
+const char *gv_rank_state_reason(const struct gv_worker *worker)
+{
+    static const char *const reasons[GV_RANK_ROUTING_COUNT] = {
+        [GV_RANK_ROUTING_NONE] = "the node cannot address them",
+        [GV_RANK_ROUTING_ON] = "the node chooses among them",
+        [GV_RANK_ROUTING_OFF] = "the node has --rank-routing off",
+        [GV_RANK_ROUTING_POLICY] = "the policy of its pool does not look at prompts",
+        [GV_RANK_ROUTING_CLUSTER] = "another node does not route to ranks",
+        [GV_RANK_ROUTING_IGNORED] = "the engine, or a proxy in front of it, ignores the choice"};
+    return reasons[worker->rank_routing];
+}
+
+json_t *gv_rank_state_ignored_apis(const struct gv_worker *worker)
+{
+    static const struct {
+        enum gv_rank_api api;
+        const char *name;
+    } apis[] = {{GV_RANK_API_COMPLETIONS, "chat"},
+                {GV_RANK_API_COMPLETIONS, "completions"},
+                {GV_RANK_API_RESPONSES, "responses"},
+                {GV_RANK_API_MESSAGES, "messages"}};
+    bool is_tested = worker->rank_routing == GV_RANK_ROUTING_ON ||
+                     worker->rank_routing == GV_RANK_ROUTING_IGNORED;
+    json_t *names = json_array();
+    for (size_t i = 0; is_tested && i < sizeof apis / sizeof apis[0]; i++) {
+        if ((worker->rank_apis & apis[i].api) == 0) {
+            json_array_append_new(names, json_string(apis[i].name));
+        }
+    }
+    return names;
+}

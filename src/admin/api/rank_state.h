@@ -1,0 +1,20 @@
+/*
+ * rank_state.h - whether this node chooses among the data-parallel ranks of an engine, in words.
+ *
+ * One thread: the service thread.
+ */
+#ifndef GV_ADMIN_RANK_STATE_H
+#define GV_ADMIN_RANK_STATE_H
+
+#include "admin/admin_internal.h"
+
+/** The ranks that the worker's engine has, whether or not the node chooses among them. */
+uint32_t gv_rank_state_count(const struct gv_proxy_shared *shared, const struct gv_worker *worker);
+
+/** The worker's `rank_routing` as a clause; static. */
+const char *gv_rank_state_reason(const struct gv_worker *worker);
+
+/** The names of the APIs in which its engine is known to ignore the choice; a new array. */
+json_t *gv_rank_state_ignored_apis(const struct gv_worker *worker);
+
+#endif

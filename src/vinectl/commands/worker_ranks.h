@@ -1,0 +1,14 @@
+/* worker_ranks.h - the data-parallel ranks of engines in `vinectl workers`. */
+#ifndef GV_VINECTL_WORKER_RANKS_H
+#define GV_VINECTL_WORKER_RANKS_H
+
+#include "vinectl/vinectl.h"
+
+/** How many ranks of this element of /grapevine/v1/workers are frozen. */
+size_t worker_ranks_count_frozen(const json_t *worker);
+
+/** Print a table of the ranks of these `workers`, and why those of an engine are not used. Nothing
+ * is printed if no engine has ranks. */
+void worker_ranks_print(const json_t *workers, bool headers);
+
+#endif
