@@ -223,7 +223,7 @@ static const struct gv_compat flags[] = {
     NOTE("prefix-hash-balance-abs-threshold", "--prefix-hash-load-factor alone bounds the load"),
     NOTE("bucket-adjust-interval-secs", "the buckets follow the lengths of prompts at once"),
     NOTE_SWITCH("dp-minimum-tokens-scheduler",
-                "with --dp-aware each rank is a worker, and the policy looks at its load"),
+                "the policy chooses among the ranks of an engine, and looks at the load of each"),
     NOTE_SWITCH("enable-igw", "several models at once need no switch"),
     NOTE_SWITCH("mini-lb", "there is one kind of router"),
     ERROR("served-model-name",

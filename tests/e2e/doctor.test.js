@@ -132,12 +132,13 @@ describe('engines', { concurrency: 4 }, () => {
     assert.match(run.all, /it connects to its endpoint/);
   });
 
-  test('with ranks are tried once, and need --dp-aware', async (t) => {
+  test('with ranks are tried once, and need no flag', async (t) => {
     const urls = [(await mock(t, '--dp-size', '4')).url, (await mock(t, ...VLLM, '--dp-size', '4')).url];
-    expectFindings(await doctor(await nodeFor(t, urls, ...NO_EVENTS)), urls.map((url) => `${url} ranks --dp-aware`));
-    const run = await doctor(await startJudged(t, 8, '--dp-aware', ...NO_EVENTS, '--worker-urls', ...urls));
-    expectFindings(run, []);
-    assert.equal(run.json.engines.length, 2);
+    for (const [count, ...flags] of [[2], [8, '--dp-aware']]) {
+      const run = await doctor(await startJudged(t, count, ...flags, ...NO_EVENTS, '--worker-urls', ...urls));
+      expectFindings(run, []);
+      assert.deepEqual([run.json.engines.length, run.json.notes], [2, []]);
+    }
   });
 
   test('are shown the key that requests would have, which is never printed', async (t) => {

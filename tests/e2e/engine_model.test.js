@@ -83,8 +83,8 @@ describe('measurements end with the process of their engine', { concurrency: 4 }
   });
 
   for (const [kind, before, ...flags] of [[VLLM, UNDERSTATED], ['--kind openai', UNCACHED],
-    ['--kind sglang --dp-size 2', UNCACHED, '--dp-aware']]) {
-    test(`all nodes drop them when one notices the restart: ${kind}`, async (t) => {
+    ['--kind sglang --dp-size 2', UNCACHED], ['--kind sglang --dp-size 2', UNCACHED, '--dp-aware']]) {
+    test(`all nodes drop them when one notices the restart: ${[kind, ...flags].join(' ')}`, async (t) => {
       const engine = await startAt(t, await freePort(), `${kind} ${before}`);
       const nodes = await startReadyCluster(t, 2, (name) => ['--worker-urls', engine.url, '--admission', 'off', ...flags,
         '--load-monitor-interval', '0', '--health-check-interval-secs', name === 'a' ? '0.2' : '3600']);

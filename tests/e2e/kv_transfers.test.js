@@ -113,12 +113,13 @@ describe('engines on one host need ports of their own', { concurrency: true }, (
   const PEERS = [...VLLM, '--count', '2', '--host-tokens', '100000', '--peer-port', '5710'];
   const ofPorts = async (node) => (await read(node, 'doctor')).findings.filter(({ check }) => check === 'ports');
 
-  for (const [name, ranks, port, shared] of [['for pulls', 1, undefined, 5710], ['for the pulls of each rank', 2, '5711', 5711]]) {
+  for (const [name, ranks, port, shared, ...flags] of [['for pulls', 1, undefined, 5710], ['for the pulls of each rank', 2, '5711', 5711],
+    ['for the pulls of ranks that are workers', 2, '5711', 5711, '--dp-aware']]) {
     test(name, async (t) => {
       const { urls } = await mock(t, ...PEERS, '--dp-size', `${ranks}`);
       const [same, apart] = await Promise.all([port, `${5710 + ranks}`].map(async (label) => {
-        const node = await startNode(t, '--kv-pulls', '5710', '--dp-aware', ...fileOf([{ url: urls[0] }, { url: urls[1], labels: { kv_pulls: label } }]));
-        await awaitWorkers(node, 2 * ranks);
+        const node = await startNode(t, '--kv-pulls', '5710', ...flags, ...fileOf([{ url: urls[0] }, { url: urls[1], labels: { kv_pulls: label } }]));
+        await awaitWorkers(node, flags.length > 0 ? 2 * ranks : 2);
         return node;
       }));
       await awaitFinding(same, new RegExp(`it shares port ${shared} with`));

@@ -124,27 +124,39 @@ static bool find_ports(const struct gv_exam *exam, struct gv_kv_ports *ports)
     return true;
 }
 
-static bool do_events_arrive(const struct gv_exam *exam)
+/* The first of the worker's targets from number `from` on whose events do not arrive; NULL: none.
+ */
+static const struct gv_worker *find_silent(const struct gv_exam *exam, uint32_t from)
 {
     struct gv_load_table *load = exam->shared->node->load;
-    uint32_t index = exam->own.worker->index;
-    return gv_engine_cache_events(gv_load_cache(load, index)).state > GV_EVENTS_SILENT ||
-           gv_load_belief(load, index).events > GV_EVENTS_SILENT;
+    GV_EACH_TARGET(exam->own.worker, target)
+    {
+        if (target->rank >= from &&
+            gv_engine_cache_events(gv_load_cache(load, target->index)).state <= GV_EVENTS_SILENT &&
+            gv_load_belief(load, target->index).events <= GV_EVENTS_SILENT) {
+            return target;
+        }
+    }
+    return NULL;
 }
 
-static void report_silence(struct gv_exam *exam)
+static void report_silence(struct gv_exam *exam, const struct gv_worker *target)
 {
     struct gv_kv_ports ports = {0};
-    char detail[80];
+    char rank[32] = "";
+    char detail[112];
     /* Nodes learn the ports of a restarted engine only with their next health check. */
-    if (gv_load_belief(exam->shared->node->load, exam->own.worker->index).events ==
-        GV_EVENTS_NONE) {
+    if (gv_load_belief(exam->shared->node->load, target->index).events == GV_EVENTS_NONE) {
         gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
                        "no node listens to its KV cache events yet");
         return;
     }
     (void)find_ports(exam, &ports);
-    (void)snprintf(detail, sizeof detail, "new prompts caused no event on port %u",
+    if (target->is_rank) {
+        ports = gv_findings_event_ports(exam->shared->node, target);
+        (void)snprintf(rank, sizeof rank, " at rank %u", (unsigned)target->rank);
+    }
+    (void)snprintf(detail, sizeof detail, "new prompts%s caused no event on port %u", rank,
                    (unsigned)(ports.replay != 0 ? ports.replay : ports.events));
     gv_exam_record(exam, "events", false);
     gv_exam_report(exam, GV_FINDING_SILENT_EVENTS, NULL, detail);
@@ -152,18 +164,31 @@ static void report_silence(struct gv_exam *exam)
 
 static void begin_round(struct gv_exam *exam);
 
+/* Each rank has its own ports, so the prompt goes to every further one that is still silent. */
+static void prompt_next_rank(struct gv_exam *exam)
+{
+    const struct gv_worker *next = find_silent(exam, exam->rank + 1);
+    exam->rank = next != NULL ? next->rank : 0;
+    if (next != NULL) {
+        gv_exam_generate(exam, prompt_next_rank);
+    } else {
+        begin_round(exam);
+    }
+}
+
 static void await_events(struct gv_exam *exam)
 {
-    if (do_events_arrive(exam)) {
+    const struct gv_worker *silent = find_silent(exam, 0);
+    if (silent == NULL) {
         gv_exam_record(exam, "events", true);
         gv_exam_next(exam);
     } else if (gv_loop_now_ms(exam->shared->loop) < exam->wait_until_ms) {
         exam->on_tick = await_events;
     } else if (++exam->count < EVENT_ROUNDS) {
         exam->nonce += 1;
-        gv_exam_generate(exam, begin_round);
+        gv_exam_generate(exam, prompt_next_rank);
     } else {
-        report_silence(exam);
+        report_silence(exam, silent);
         gv_exam_next(exam);
     }
 }
@@ -181,7 +206,7 @@ void gv_exam_check_events(struct gv_exam *exam)
     if (flag->name == NULL || exam->info.is_cache_off || !find_ports(exam, &ports)) {
         gv_exam_next(exam);
     } else if (ports.events != 0) {
-        begin_round(exam);
+        prompt_next_rank(exam);
     } else {
         gv_exam_record(exam, "events", false);
         gv_exam_report(exam, GV_FINDING_NO_EVENTS, flag,

@@ -231,7 +231,7 @@ void gv_exam_set_worker(struct gv_exam_leg *leg, const struct gv_worker *worker)
 int32_t gv_exam_rank(const struct gv_exam_leg *leg)
 {
     bool has_ranks = leg == &leg->exam->own && leg->exam->info.dp_size > 1;
-    return leg->uri.dp_rank < 0 && has_ranks ? 0 : leg->uri.dp_rank;
+    return leg->uri.dp_rank < 0 && has_ranks ? (int32_t)leg->exam->rank : leg->uri.dp_rank;
 }
 
 /* Engines list their base model before its adapters. */

@@ -97,6 +97,7 @@ struct gv_exam {
     const struct gv_exam_shared *shared; /* borrowed, as the next two */
     const struct gv_engine *engine;
     json_t *result;             /* the engine's item in the response */
+    uint32_t rank;              /* that gets the requests, if the worker stands for several */
     struct gv_engine_info info; /* owned, as the next one */
     struct gv_buf body;         /* of the next request */
     struct gv_buf decode_body;  /* owned: it waits while decode's counters are read */

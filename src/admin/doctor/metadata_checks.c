@@ -6,6 +6,7 @@
  */
 #include "admin/doctor/exam.h"
 
+#include "admin/api/rank_state.h"
 #include <stdio.h>
 
 static void get(struct gv_exam *exam, const char *path, gv_exam_answer_fn on_answer)
@@ -39,13 +40,33 @@ void gv_exam_read_models(struct gv_exam *exam)
 
 /* ---- ranks and sleep ---- */
 
+/* These are only notes. Each node reports what is a fault itself; see verdict/ranks.c. */
+static void judge_ranks(struct gv_exam *exam)
+{
+    const struct gv_worker *worker = exam->own.worker;
+    json_t *apis = gv_rank_state_ignored_apis(worker);
+    if (worker->rank_routing == GV_RANK_ROUTING_OFF ||
+        worker->rank_routing == GV_RANK_ROUTING_POLICY) {
+        char detail[GV_EXAM_DETAIL_BYTES];
+        (void)snprintf(detail, sizeof detail, "%u ranks; %s",
+                       (unsigned)gv_rank_state_count(exam->shared->node, worker),
+                       gv_rank_state_reason(worker));
+        gv_exam_report(exam, GV_FINDING_RANKS_UNUSED, NULL, detail);
+    } else if (worker->rank_routing == GV_RANK_ROUTING_NONE && exam->info.dp_size > 1 &&
+               exam->own.uri.dp_rank < 0) {
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
+                       "it has data-parallel ranks that the node does not know yet, or has no room "
+                       "for; in that case the log has worker.ranks_unused");
+    } else if (worker->rank_count > 0 && json_array_size(apis) > 0) {
+        gv_exam_report(exam, GV_FINDING_RANKS_PARTLY_IGNORED, NULL,
+                       gv_json_join(apis, json_array_size(apis)).text);
+    }
+    json_decref(apis);
+}
+
 static void judge_metadata(struct gv_exam *exam)
 {
-    if (exam->info.dp_size > 1 && exam->own.uri.dp_rank < 0) {
-        char detail[32];
-        (void)snprintf(detail, sizeof detail, "%u ranks", (unsigned)exam->info.dp_size);
-        gv_exam_report(exam, GV_FINDING_RANKS, NULL, detail);
-    }
+    judge_ranks(exam);
     if (exam->engine->loads_on_demand || exam->info.sleep != GV_ENGINE_AWAKE) {
         gv_exam_end(exam, GV_FINDING_LEFT_OUT, "a request could make it load a model");
     } else {

@@ -164,6 +164,7 @@ void gv_doctor_check_node(const struct gv_admin_parts *parts,
     }
     gv_discovery_diagnose(parts->discovery, add_reported, findings);
     gv_findings_diagnose_ports(shared, view, add_reported, findings);
+    gv_findings_diagnose_ranks(shared, view, add_reported, findings);
     check_workers(shared->load, view, findings);
     check_providers(view->providers, findings);
     check_limits(shared->config, view, findings);

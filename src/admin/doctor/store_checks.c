@@ -7,6 +7,7 @@
  */
 #include "admin/doctor/exam.h"
 
+#include "grapevine/routing/estimation/worker_totals.h"
 #include <stdio.h>
 
 #define PROMPT_TOKENS 544u /* beyond one block; LMCache and HiCache load no fewer than 256 */
@@ -30,7 +31,8 @@ static const struct gv_worker *find_source(const struct gv_exam *exam)
         const struct gv_worker *other =
             &view->workers[((size_t)(own - view->workers) + i) % view->count];
         if (other->state == GV_WORKER_READY && other->engine != own->engine &&
-            gv_store_number(load, other->index) == gv_store_number(load, own->index)) {
+            gv_store_number(load, gv_worker_store_index(other)) ==
+                gv_store_number(load, gv_worker_store_index(own))) {
             return other;
         }
     }
@@ -203,7 +205,8 @@ static void begin_round(struct gv_exam *exam)
 static void begin(struct gv_exam *exam)
 {
     leave_source(exam); /* the step begins again if the source wants another key */
-    enum gv_store_kind kind = gv_store_of(exam->shared->node->load, exam->own.worker->index).kind;
+    enum gv_store_kind kind =
+        gv_store_of(exam->shared->node->load, gv_worker_store_index(exam->own.worker)).kind;
     uint32_t context = gv_engine_info_context(&exam->info);
     exam->store.is_named = kind == GV_STORE_NAMED;
     exam->store.source =

@@ -98,8 +98,20 @@ void gv_findings_diagnose_pairs(const struct gv_proxy_shared *shared,
 
 /* ---- ports.c ---- */
 
+/** The ports at which nodes listen to the KV cache events of a worker or a rank. */
+struct gv_kv_ports gv_findings_event_ports(const struct gv_proxy_shared *shared,
+                                           const struct gv_worker *target);
+
 /** Call `report` for each worker that has the host and a KV port of an earlier one. */
 void gv_findings_diagnose_ports(const struct gv_proxy_shared *shared,
+                                const struct gv_registry_view *view, gv_discovery_report_fn *report,
+                                void *owner);
+
+/* ---- ranks.c ---- */
+
+/** Call `report` for each frozen rank, and for each engine whose ranks the node would choose among,
+ * but cannot. */
+void gv_findings_diagnose_ranks(const struct gv_proxy_shared *shared,
                                 const struct gv_registry_view *view, gv_discovery_report_fn *report,
                                 void *owner);
 
@@ -109,7 +121,7 @@ void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *sh
 
 /* ---- setup.c ---- */
 
-/** The problems of service discovery, and those of pairs.c and ports.c. */
+/** The problems of service discovery, and those of pairs.c, ports.c and ranks.c. */
 void gv_findings_of_setup(json_t *findings, const struct gv_admin_parts *parts,
                           const struct gv_registry_view *view);
 

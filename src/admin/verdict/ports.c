@@ -31,14 +31,24 @@ static void claim(const struct claims *claims, const char *url, const char *host
     claims->report(claims->owner, claims->problem, url, detail);
 }
 
+struct gv_kv_ports gv_findings_event_ports(const struct gv_proxy_shared *shared,
+                                           const struct gv_worker *target)
+{
+    struct gv_kv_ports option = {.events = 0};
+    (void)gv_kv_ports_parse(gv_slice_text(shared->config->kv_events), &option);
+    struct gv_cache_told told = gv_engine_cache_told(gv_load_cache(shared->load, target->index));
+    struct gv_uri uri;
+    bool has_rank = gv_uri_parse(gv_slice_text(target->url), &uri) == GV_OK && uri.dp_rank >= 0;
+    return gv_kv_ports_choose(target, option, told.ports,
+                              has_rank ? told.first_rank + (uint32_t)uri.dp_rank : 0);
+}
+
 void gv_findings_diagnose_ports(const struct gv_proxy_shared *shared,
                                 const struct gv_registry_view *view, gv_discovery_report_fn *report,
                                 void *owner)
 {
     const struct claims pulls = {GV_FINDING_SAME_PULLS_PORT, json_object(), report, owner};
     const struct claims events = {GV_FINDING_SAME_EVENTS_PORT, json_object(), report, owner};
-    struct gv_kv_ports option = {.events = 0};
-    (void)gv_kv_ports_parse(gv_slice_text(shared->config->kv_events), &option);
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         struct gv_uri uri;
@@ -46,17 +56,20 @@ void gv_findings_diagnose_ports(const struct gv_proxy_shared *shared,
             gv_uri_parse(gv_slice_text(worker->url), &uri) != GV_OK) {
             continue;
         }
-        struct gv_cache_told told =
-            gv_engine_cache_told(gv_load_cache(shared->load, worker->index));
-        if (told.peer_port != 0) {
-            claim(&pulls, worker->url, uri.host, told.peer_port);
-        }
-        uint32_t rank = uri.dp_rank >= 0 ? told.first_rank + (uint32_t)uri.dp_rank : 0;
-        struct gv_kv_ports ports = gv_kv_ports_choose(worker, option, told.ports, rank);
-        /* Events that do not arrive mislead nobody, as at engines behind one proxy. */
-        if (ports.events != 0 &&
-            gv_load_belief(shared->load, worker->index).events > GV_EVENTS_SILENT) {
-            claim(&events, worker->url, uri.host, ports.replay != 0 ? ports.replay : ports.events);
+        GV_EACH_TARGET(worker, target)
+        {
+            uint16_t peer_port =
+                gv_engine_cache_told(gv_load_cache(shared->load, target->index)).peer_port;
+            if (peer_port != 0) {
+                claim(&pulls, worker->url, uri.host, peer_port);
+            }
+            struct gv_kv_ports ports = gv_findings_event_ports(shared, target);
+            /* Events that do not arrive mislead nobody, as at engines behind one proxy. */
+            if (ports.events != 0 &&
+                gv_load_belief(shared->load, target->index).events > GV_EVENTS_SILENT) {
+                claim(&events, worker->url, uri.host,
+                      ports.replay != 0 ? ports.replay : ports.events);
+            }
         }
     }
     json_decref(pulls.urls);

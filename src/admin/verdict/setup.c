@@ -29,5 +29,6 @@ void gv_findings_of_setup(json_t *findings, const struct gv_admin_parts *parts,
     add_collected(findings, "Source", seen);
     gv_findings_diagnose_pairs(parts->shared, view, collect, seen);
     gv_findings_diagnose_ports(parts->shared, view, collect, seen);
+    gv_findings_diagnose_ranks(parts->shared, view, collect, seen);
     add_collected(findings, "Worker", seen);
 }
