@@ -108,7 +108,7 @@ static const struct command commands[] = {
      "  workers wait URL  only wait: --for drained, the default, or --for ready\n"
      "CACHE-TOKENS, BATCH-LIMIT and TPOT (time per output token of a lone request) are the "
      "estimates that routing uses, each with its source: default, peers, operator, engine, "
-     "measured or events.\n"
+     "measured or events. With -o wide, a second table lists the data-parallel ranks of engines.\n"
      "URL may be HOST:PORT or a worker's id. Fields: pool=regular|prefill|decode, model=NAME and "
      "label=NAME=VALUE (both repeatable), runtime=KIND, bootstrap-port=PORT, priority=N and cost=N "
      "(both without effect), key-file=FILE.\n"
