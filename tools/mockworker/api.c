@@ -73,21 +73,23 @@ static uint64_t reported_tokens(const struct mock_options *options)
     return options->reported_tokens > 0 ? options->reported_tokens : options->kv_tokens;
 }
 
-/* The value of --kv-events-config, as a text. */
-static json_t *events_config(const struct mock_worker *worker)
+/* The value of --kv-events-config, as a text, with the ports of one rank. */
+static json_t *events_config(const struct kv_events *events)
 {
     return json_sprintf("{\"publisher\":\"zmq\",\"endpoint\":\"tcp://*:%u\","
                         "\"replay_endpoint\":\"tcp://*:%u\"}",
-                        kv_events_port(worker->kv_events),
-                        kv_events_replay_port(worker->kv_events));
+                        kv_events_port(events), kv_events_replay_port(events));
 }
 
 static void reply_event_sources(struct conn *conn)
 {
     json_t *json = json_object();
-    if (conn->worker->kv_events != NULL) {
-        json_t *config = events_config(conn->worker);
-        json_object_set_new(json, "0", json_loads(json_string_value(config), 0, NULL));
+    const struct mock_options *options = &conn->worker->mock->options;
+    for (uint32_t i = 0; i < options->dp_size && options->has_kv_events; i++) {
+        char rank[16];
+        (void)snprintf(rank, sizeof rank, "%u", (unsigned)i);
+        json_t *config = events_config(conn->worker->kv_events[i]);
+        json_object_set_new(json, rank, json_loads(json_string_value(config), 0, NULL));
         json_decref(config);
     }
     conn_reply_json(conn, 200, json);
@@ -120,8 +122,8 @@ static void reply_server_info(struct conn *conn)
         json_object_set_new(json, "disaggregation_bootstrap_port",
                             json_integer(worker->bootstrap_port));
     }
-    if (worker->kv_events != NULL) {
-        json_object_set_new(json, "kv_events_config", events_config(worker));
+    if (options->has_kv_events) {
+        json_object_set_new(json, "kv_events_config", events_config(worker->kv_events[0]));
     }
     if (options->engine.host_tokens > 0) {
         json_object_set_new(json, "enable_hierarchical_cache", json_true());
@@ -311,7 +313,6 @@ static void reply_health(struct conn *conn)
 static void flush_cache(struct conn *conn)
 {
     worker_flush(conn->worker);
-    kv_events_clear(conn->worker->kv_events);
     conn_reply(conn, 200, "text/plain; charset=utf-8", gv_slice_text("Cache flushed.\n"));
 }
 

@@ -159,13 +159,12 @@ static json_t *stats_of(const struct mock_worker *worker)
     json_object_set_new(json, "computed_tokens",
                         json_integer((json_int_t)(stats->prompt_tokens - stats->cached_tokens)));
     json_object_set_new(json, "pulled_tokens", json_integer((json_int_t)stats->pulled_tokens));
-    if (worker->kv_events != NULL) {
-        json_object_set_new(json, "kv_events_port",
-                            json_integer(kv_events_port(worker->kv_events)));
-        json_object_set_new(json, "kv_replay_port",
-                            json_integer(kv_events_replay_port(worker->kv_events)));
+    const struct kv_events *events = worker->kv_events[0];
+    if (events != NULL) {
+        json_object_set_new(json, "kv_events_port", json_integer(kv_events_port(events)));
+        json_object_set_new(json, "kv_replay_port", json_integer(kv_events_replay_port(events)));
         json_object_set_new(json, "kv_event_batches",
-                            json_integer((json_int_t)kv_events_count(worker->kv_events)));
+                            json_integer((json_int_t)kv_events_count(events)));
     }
     return json;
 }
@@ -209,10 +208,13 @@ static void lose_events(struct conn *conn, struct mock_worker *worker)
 {
     struct gv_slice body = gv_buf_slice(&conn->body);
     json_t *json = json_loadb((const char *)body.data, body.len, 0, NULL);
-    if (worker->kv_events == NULL) {
+    uint64_t rank = field(json, "rank", 0);
+    if (!worker->mock->options.has_kv_events) {
         conn_error(conn, 409, "it publishes no events; start it with --kv-events");
+    } else if (rank >= worker->mock->options.dp_size) {
+        conn_error(conn, 400, "it has no such rank; see --dp-size");
     } else {
-        kv_events_lose(worker->kv_events, field(json, "count", 1),
+        kv_events_lose(worker->kv_events[rank], field(json, "count", 1),
                        !json_is_false(json_object_get(json, "replay")));
         reply_done(conn);
     }

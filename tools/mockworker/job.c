@@ -333,34 +333,6 @@ static bool start_work(struct job *job)
     return true;
 }
 
-/* vLLM goes by the load, and SGLang takes turns. */
-static uint32_t choose_rank(struct mock_worker *worker)
-{
-    uint32_t scores[MOCK_RANKS_MAX] = {0}, count = worker->mock->options.dp_size;
-    if (!worker_is(worker, MOCK_VLLM)) {
-        return profile_choose_rank(scores, count, &worker->rank_turn);
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        scores[i] = sched_balance_score(&worker->ranks[i].sched, gv_clock_us());
-    }
-    GV_LIST_EACH(&worker->jobs, at, following)
-    {
-        const struct job *other = GV_CONTAINER(at, struct job, link);
-        scores[other->rank] += other->is_held ? SCHED_REQUEST_SCORE : 0;
-    }
-    return profile_choose_rank(scores, count, &worker->rank_turn);
-}
-
-/* The data-parallel rank that the request names. If there is none, the engine chooses one. */
-static void read_rank(struct job *job)
-{
-    uint64_t rank;
-    job->names_rank =
-        ranks_find_named(job->conn, job->body, &rank) && rank < job->worker->mock->options.dp_size;
-    job->rank = job->names_rank ? (uint32_t)rank : choose_rank(job->worker);
-    job->worker->stats.rank_requests[job->rank] += 1;
-}
-
 static bool must_hold(const struct job *job)
 {
     return job->worker->is_paused || job->worker->holds[job->rank] != MOCK_HOLD_NONE;
@@ -386,7 +358,7 @@ void job_start(struct conn *conn, enum gv_api endpoint)
         fail(job, 400);
         return;
     }
-    read_rank(job);
+    ranks_place(job);
     uint16_t status = refusal_find(job);
     if (status != 0) {
         fail(job, status);

@@ -32,6 +32,7 @@ struct job {
     bool is_aborted;      /* by an operator; work.request.output_tokens are those made until then */
     bool has_broken;      /* a break of /_mock/break has taken place */
     bool is_too_long;     /* refused for its prompt */
+    bool lacks_rank;      /* refused for the data-parallel rank that it names */
     uint64_t sent_at_us;  /* when the stream last got bytes */
     char *model_json;     /* owned: the model's name with its quotes */
     char id[40];          /* hexadecimal, or the request's own "rid" */
@@ -54,6 +55,10 @@ static inline struct engine *job_engine(const struct job *job)
 
 #define PUT(out, ...) GV_ASSERT(gv_buf_append_format((out), __VA_ARGS__) == GV_OK)
 #define ULL(value)    ((unsigned long long)(value))
+
+/* ranks.c: give the job the data-parallel rank that it names, or else let the engine choose one. If
+ * the engine lacks that rank, `lacks_rank` and `error` are set. */
+void ranks_place(struct job *job);
 
 /* answer.c: the text of answers. */
 /** The word with this number among those that answers consist of; NULL behind the last. */

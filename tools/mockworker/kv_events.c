@@ -230,7 +230,7 @@ static void publish(struct kv_events *events)
     (void)msgpack_pack_array(&packer, events->pending_count);
     (void)msgpack_sbuffer_write(&payload, events->pending.data, events->pending.size);
     if (!events->options.has_maps) {
-        (void)msgpack_pack_int(&packer, 0); /* rank */
+        (void)msgpack_pack_uint32(&packer, events->options.rank);
     }
     drop_pending(events);
     write_number(number, events->next);
@@ -356,7 +356,7 @@ enum gv_err kv_events_open(struct gv_loop *loop, struct kv_events_options option
     made->options = options;
     made->engine = engine;
     made->port = options.port;
-    made->replay_port = options.port == 0 ? 0 : (uint16_t)(options.port + 1);
+    made->replay_port = options.replay_port;
     msgpack_sbuffer_init(&made->pending);
     made->kept = gv_mem_new(GV_MEM_GENERAL, KEPT_MAX * sizeof made->kept[0]);
     made->context = zmq_ctx_new();

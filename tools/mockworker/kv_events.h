@@ -1,6 +1,6 @@
 /*
  * kv_events.h - the KV cache events of a simulated engine: a ZeroMQ publisher with a replay socket,
- * as vLLM and SGLang have them.
+ * as vLLM and SGLang have them for each data-parallel rank.
  *
  * SGLang's events are arrays, one for each block; vLLM's are maps, one for each run of blocks.
  */
@@ -14,7 +14,9 @@ struct kv_events;
 
 struct kv_events_options {
     const char *host;
-    uint16_t port; /* of events; that of replays is one higher. 0: the kernel chooses both */
+    uint16_t port;        /* of events; 0: the kernel chooses */
+    uint16_t replay_port; /* likewise */
+    uint32_t rank;
     uint32_t block_tokens;
     bool has_maps; /* vLLM's form */
 };

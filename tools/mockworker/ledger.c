@@ -32,6 +32,9 @@ static void write_line(const struct job *job, const char *event, uint32_t output
                   (json_int_t)job->work.request.cached_tokens, "broken", is_broken);
     json_object_set_new(line, "port", json_integer(job->worker->port));
     json_object_set_new(line, "loaded_tokens", json_integer((json_int_t)job->work.store_tokens));
+    if (job->names_rank) {
+        json_object_set_new(line, "rank", json_integer(job->rank));
+    }
     char *text = json_dumps(line, JSON_COMPACT);
     GV_ASSERT(text != NULL && dprintf(job->worker->mock->ledger, "%s\n", text) > 0);
     free(text);

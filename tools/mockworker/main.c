@@ -194,8 +194,9 @@ static const struct flag flags[] = {
      "prefill: port of the first engine's rooms; 0: the kernel chooses (8998)",
      .u16 = &given.bootstrap_port},
     {"--kv-events N",
-     "publish KV cache events on port N and replay them on N+1, the next engine on N+2 ...; 0: the "
-     "kernel chooses (none are published)",
+     "publish KV cache events from port N on, with a port for each rank, and replay them on as "
+     "many "
+     "after these; the next engine follows. 0: the kernel chooses (none are published)",
      .on = &given.has_kv_events, .u16 = &given.kv_events_port, .max = UINT16_MAX - 1},
     {"--peer-port N",
      "vllm: the engines pull prefixes from each other; requests name the first by port N, the next "

@@ -159,7 +159,7 @@ struct mock_options {
     uint16_t bootstrap_port; /* of the first worker; 0: the kernel chooses */
     uint16_t peer_port;      /* of the first worker's first rank; 0: the engines do not pull */
     bool has_kv_events;
-    uint16_t kv_events_port; /* of the first worker, two for each; 0: the kernel chooses */
+    uint16_t kv_events_port; /* of the first worker, two for each rank; 0: the kernel chooses */
     uint64_t pd_timeout_ms;
     bool vllm;           /* prefill and decode use kv_transfer_params instead of bootstrap rooms */
     const char *api_key; /* NULL: none needed */
@@ -232,13 +232,13 @@ struct mock_worker {
     struct gv_timer *timer;                 /* owned: for the next event of any kind */
     uint16_t port;
     uint16_t bootstrap_port;
-    char name[72];               /* "127.0.0.1:9001" */
-    struct engine *ranks;        /* owned: one for each data-parallel rank */
-    uint32_t rank_turn;          /* for profile_choose_rank() */
-    struct kv_events *kv_events; /* owned; NULL: none are published */
-    struct gv_list conns;        /* struct conn by `link`, owned by their streams */
-    struct gv_list jobs;         /* struct job by `link` */
-    struct gv_list rooms;        /* struct room by `link`: announced by prefill requests */
+    char name[72];                               /* "127.0.0.1:9001" */
+    struct engine *ranks;                        /* owned: one for each data-parallel rank */
+    uint32_t rank_turn;                          /* for profile_choose_rank() */
+    struct kv_events *kv_events[MOCK_RANKS_MAX]; /* owned; NULL: none are published */
+    struct gv_list conns;                        /* struct conn by `link`, owned by their streams */
+    struct gv_list jobs;                         /* struct job by `link` */
+    struct gv_list rooms; /* struct room by `link`: announced by prefill requests */
     struct mock_fault faults[MOCK_FAULTS_MAX];
     size_t fault_count;
     uint64_t refuse_until_us;            /* ENGINE_NEVER: until reset */
@@ -366,9 +366,7 @@ void canary_reply(struct conn *conn);
 uint32_t canary_count_waiting(const struct mock_worker *worker, uint32_t rank);
 
 /* ranks.c: the data-parallel rank that a request names. */
-/** Get the rank, unless the request names none or the engine ignores it. `body` may be NULL. */
-bool ranks_find_named(const struct conn *conn, const json_t *body, uint64_t *rank);
-/** Respond if the engine rejects the rank, or if this is a router's test of that. Like a canary,
+/** Respond if the rank is no number, or if this is a router's test of that. Like a canary,
  * such a request is no job. Returns whether it has responded. */
 bool ranks_answer(struct conn *conn);
 
@@ -469,7 +467,7 @@ void worker_deinit(struct mock_worker *worker);
 void worker_wake(struct mock_worker *worker);
 /** Advance the simulation of all ranks to `now_us`. */
 void worker_advance(struct mock_worker *worker, uint64_t now_us);
-/** Empty the caches of all ranks. */
+/** Empty the caches of all ranks, and publish that. */
 void worker_flush(struct mock_worker *worker);
 /** Close the port for `ms`, or with 0 until worker_listen(). */
 void worker_refuse(struct mock_worker *worker, uint64_t ms);

@@ -100,7 +100,6 @@ void operator_update_weights(struct conn *conn)
                                      sizeof worker->weight_version);
         }
         worker_flush(worker);
-        kv_events_clear(worker->kv_events);
         conn_reply_json(conn, 200,
                         json_pack("{s:b,s:s,s:i}", "success", 1, "message",
                                   "Succeeded to update model weights.", "num_paused_requests", 0));

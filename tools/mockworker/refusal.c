@@ -146,6 +146,29 @@ static json_t *make_generate_event(const struct job *job, uint16_t status)
                      "completion_tokens", 0);
 }
 
+/* In two APIs, a stream of vLLM does not say that the rank is wrong: that of Responses is torn, and
+ * in Messages version 0.32 fails to convert its own error. Returns whether the stream has ended. */
+static bool hides_missing_rank(struct job *job)
+{
+    if (!job->lacks_rank || !worker_is(job->worker, MOCK_VLLM)) {
+        return false;
+    }
+    if (job->endpoint == GV_API_RESPONSES) {
+        conn_send_raw(job->conn, gv_slice_of(NULL, 0), true);
+    } else if (job->endpoint == GV_API_MESSAGES) {
+        json_t *error =
+            worker_is_older_vllm(job->worker)
+                ? typed("internal_error",
+                        "2 validation errors for ChatCompletionStreamResponse\nmodel\n  Field "
+                        "required [type=missing, input_value={'error': {'message': 'da...am': "
+                        "None, 'code': 400}}, input_type=dict]")
+                : typed("invalid_request_error", job->error);
+        send_event(job, "error", error, JSON_COMPACT);
+        conn_stream_end(job->conn);
+    }
+    return job->endpoint == GV_API_RESPONSES || job->endpoint == GV_API_MESSAGES;
+}
+
 /* No token has been sent. Engines write the errors of chats with spaces, unlike other events. */
 static void fail_stream(struct job *job, uint16_t status)
 {
@@ -153,6 +176,9 @@ static void fail_stream(struct job *job, uint16_t status)
     job->work.request.cached_tokens = 0;
     job->work.request.output_tokens = 0;
     answer_begin(job);
+    if (hides_missing_rank(job)) {
+        return;
+    }
     if (job->endpoint == GV_API_RESPONSES) {
         answer_end(job);
         return;
@@ -176,13 +202,14 @@ static void fail_stream(struct job *job, uint16_t status)
 }
 
 /* SGLang's scheduler finds failures, and vLLM's core a pause, by which time every stream has its
- * status. The length of the prompt is checked after an early head, too. */
+ * status. The length of the prompt and the rank are checked after an early head, too. */
 static bool is_told_in_stream(const struct job *job, uint16_t status)
 {
     bool is_late = status >= 500 || (job->is_too_long && answer_begins_early(job));
     bool tells_late =
         worker_is(job->worker, MOCK_SGLANG) || (status == 503 && is_refused_for_pause(job));
-    return job->has_begun || (job->stream && is_late && tells_late);
+    return job->has_begun || (job->stream && is_late && tells_late) ||
+           (job->lacks_rank && answer_begins_early(job));
 }
 
 void refusal_send(struct job *job, uint16_t status)
@@ -296,9 +323,12 @@ uint16_t refusal_find(struct job *job)
     if (adapters_refuse(job)) {
         return 400;
     }
-    job->is_too_long = is_too_long(job);
-    if (job->is_too_long) {
+    job->is_too_long = !job->lacks_rank && is_too_long(job);
+    if (job->is_too_long || job->lacks_rank) {
         return 400;
+    }
+    if (room_has_conflict(job)) {
+        return 500;
     }
     if (is_refused_for_pause(job)) {
         SAY(job, "Generation is paused. Please retry after it resumes.");

@@ -79,6 +79,31 @@ bool room_read_all(struct job *job)
     return true;
 }
 
+bool room_find_rank(const struct job *job, uint32_t *rank)
+{
+    const struct mock_options *options = &job->worker->mock->options;
+    const json_t *number = field_of(job, "bootstrap_room", 0);
+    if (options->role != MOCK_PREFILL || options->vllm || !json_is_integer(number)) {
+        return false;
+    }
+    *rank = (uint32_t)((uint64_t)json_integer_value(number) % options->dp_size);
+    return true;
+}
+
+bool room_has_conflict(struct job *job)
+{
+    uint32_t implied;
+    if (json_is_integer(json_object_get(job->body, "disagg_prefill_dp_rank")) ||
+        !room_find_rank(job, &implied) || implied == job->rank) {
+        return false;
+    }
+    (void)snprintf(job->error, sizeof job->error,
+                   "follow_bootstrap_room conflict: dispatched to dp_rank %u but bootstrap_room "
+                   "implies dp_rank %u",
+                   (unsigned)job->rank, (unsigned)implied);
+    return true;
+}
+
 static struct room *find(struct mock_worker *worker, uint64_t number)
 {
     GV_LIST_EACH(&worker->rooms, at, following)

@@ -32,6 +32,14 @@ struct room {
  */
 bool room_read_all(struct job *job);
 
+/** Get the data-parallel rank that SGLang's prefill engine derives from the job's first room.
+ * False: this is no such engine, or the job has no room. */
+bool room_find_rank(const struct job *job, uint32_t *rank);
+
+/** Does the job name another rank than that, without "disagg_prefill_dp_rank"? The decode engine
+ * would then ask the wrong one, so the request fails. True: job->error says so. */
+bool room_has_conflict(struct job *job);
+
 /** Prefill: register every room of the job. False: job->error says which one is in use. */
 bool room_announce_all(struct job *job);
 

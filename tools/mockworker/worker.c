@@ -70,6 +70,50 @@ void worker_wake(struct mock_worker *worker)
     }
 }
 
+static void close_events(struct mock_worker *worker)
+{
+    for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
+        kv_events_close(worker->kv_events[i]);
+        worker->kv_events[i] = NULL;
+    }
+}
+
+/* A rank adds its number to the ports of the first. Only vLLM can leave those of each rank to the
+ * kernel, since it tells them all. */
+static enum gv_err bind_events(struct mock_worker *worker, uint32_t index)
+{
+    const struct mock_options *options = &worker->mock->options;
+    uint16_t port = port_at(options->kv_events_port, 2 * index * options->dp_size);
+    uint16_t replay_port = port_at(port, options->dp_size);
+    enum gv_err err = GV_OK;
+    for (uint32_t i = 0; i < options->dp_size && err == GV_OK; i++) {
+        struct kv_events_options events = {.host = options->host,
+                                           .port = port_at(port, i),
+                                           .replay_port = port_at(replay_port, i),
+                                           .rank = i,
+                                           .block_tokens = options->engine.block_tokens,
+                                           .has_maps = options->kind != MOCK_SGLANG};
+        err = kv_events_open(worker->mock->loop, events, &worker->ranks[i], &worker->kv_events[i]);
+        if (err == GV_OK && options->kind == MOCK_SGLANG) {
+            port = kv_events_port(worker->kv_events[0]);
+            replay_port = kv_events_replay_port(worker->kv_events[0]);
+        }
+    }
+    return err;
+}
+
+/* The ports after one that the kernel has chosen may be taken. */
+static enum gv_err open_events(struct mock_worker *worker, uint32_t index)
+{
+    uint32_t tries = worker->mock->options.kv_events_port == 0 ? 100 : 1;
+    enum gv_err err = GV_EEXISTS;
+    for (uint32_t i = 0; i < tries && err == GV_EEXISTS; i++) {
+        close_events(worker);
+        err = bind_events(worker, index);
+    }
+    return err;
+}
+
 enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
 {
     const struct mock_options *options = &worker->mock->options;
@@ -100,11 +144,7 @@ enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
                         &worker->bootstrap_listener);
     }
     if (err == GV_OK && options->has_kv_events) {
-        struct kv_events_options events = {.host = options->host,
-                                           .port = port_at(options->kv_events_port, 2 * index),
-                                           .block_tokens = options->engine.block_tokens,
-                                           .has_maps = options->kind != MOCK_SGLANG};
-        err = kv_events_open(worker->mock->loop, events, worker->ranks, &worker->kv_events);
+        err = open_events(worker, index);
     }
     if (err != GV_OK) {
         return err;
@@ -123,8 +163,7 @@ void worker_close(struct mock_worker *worker)
     gv_listener_close(worker->listener);
     gv_listener_close(worker->bootstrap_listener);
     gv_timer_close(worker->timer);
-    kv_events_close(worker->kv_events);
-    worker->kv_events = NULL;
+    close_events(worker);
     worker->listener = NULL;
     worker->bootstrap_listener = NULL;
     worker->timer = NULL;
@@ -158,6 +197,7 @@ void worker_flush(struct mock_worker *worker)
 {
     for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
         engine_flush(&worker->ranks[i]);
+        kv_events_clear(worker->kv_events[i]);
     }
 }
 
@@ -199,7 +239,9 @@ void worker_restart(struct mock_worker *worker)
     memset(worker->is_connected, 0, sizeof worker->is_connected);
     store_clear(worker);
     adapters_reset(worker);
-    kv_events_restart(worker->kv_events);
+    for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
+        kv_events_restart(worker->kv_events[i]);
+    }
     worker->started_wall_ms = gv_clock_wall_ms();
     worker->generation += 1;
     worker->is_paused = false;
