@@ -422,11 +422,12 @@ static const struct gv_engine_canary canaries[] = {
 };
 
 /* These ranks are no numbers, because older versions do not check the range before they use one.
- * The Messages API takes a rank only from the header. */
+ * Requests name a rank in the header and the body, and either will do. But /generate reads only the
+ * body, so the first test, which stands for it too, has no header. */
 static const struct gv_engine_rank_test rank_tests[] = {
     {&gv_sample_completion, .field = "none", .apis = GV_RANK_API_COMPLETIONS},
-    {&gv_sample_response, .field = "none", .apis = GV_RANK_API_RESPONSES},
-    {&gv_sample_completion, .header = "none", .apis = GV_RANK_API_MESSAGES},
+    {&gv_sample_response, .header = "none", .field = "none", .apis = GV_RANK_API_RESPONSES},
+    {&gv_sample_message, .header = "none", .field = "none", .apis = GV_RANK_API_MESSAGES},
     {.sample = NULL},
 };
 
