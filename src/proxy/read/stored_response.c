@@ -5,6 +5,7 @@
 #include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/read/body.h"
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/send/abort.h"
@@ -36,15 +37,17 @@ static bool key_of(const struct gv_worker *worker, char key[GV_KEY_MAX])
     return gv_key_compose(worker->pool, gv_slice_text(model), key) == GV_OK;
 }
 
-/* Insert `chain` for `worker`, and publish the operation. Returns its stamp; 0: none was made. */
-static uint32_t record(struct gv_proxy *proxy, const struct gv_worker *worker,
+/* Insert `chain` for the worker or rank `index`, and publish the operation. Returns its stamp; 0:
+ * none was made. */
+static uint32_t record(struct gv_proxy *proxy, const struct gv_registry_view *view, uint32_t index,
                        const struct gv_stored_chain *chain)
 {
     const struct gv_proxy_shared *shared = proxy->shared;
+    const struct gv_worker *worker = gv_registry_find_index(view, index);
     char key[GV_KEY_MAX];
     struct gv_operation operation;
-    if (key_of(worker, key) &&
-        gv_tries_record(shared->tries, key, chain->fingerprints, chain->count, worker->index,
+    if (worker != NULL && key_of(worker, key) &&
+        gv_tries_record(shared->tries, key, chain->fingerprints, chain->count, index,
                         gv_clock_wall_ms(), &operation)) {
         shared->events->publish(shared->owner, &operation);
         return operation.stamp;
@@ -52,19 +55,37 @@ static uint32_t record(struct gv_proxy *proxy, const struct gv_worker *worker,
     return 0;
 }
 
-static void withdraw(struct gv_proxy *proxy, const struct gv_stored_record *stored)
+/* Take back what record() has inserted with `stamp`. */
+static void withdraw(struct gv_proxy *proxy, uint32_t index, const struct gv_stored_chain *chain,
+                     uint32_t stamp)
 {
     const struct gv_proxy_shared *shared = proxy->shared;
-    const struct gv_worker *worker = gv_registry_find_index(gv_proxy_view(proxy), stored->worker);
-    const struct gv_tries_given given = {
-        .worker = stored->worker, .upto = stored->chain.count, .stamp = stored->stamp};
+    const struct gv_worker *worker = gv_registry_find_index(gv_proxy_view(proxy), index);
+    const struct gv_tries_given given = {.worker = index, .upto = chain->count, .stamp = stamp};
     char key[GV_KEY_MAX];
     struct gv_operation operation;
-    if (worker != NULL && key_of(worker, key) &&
-        gv_tries_withdraw(shared->tries, key, stored->chain.fingerprints, &given,
-                          gv_clock_wall_ms(), &operation)) {
+    if (stamp > 0 && worker != NULL && key_of(worker, key) &&
+        gv_tries_withdraw(shared->tries, key, chain->fingerprints, &given, gv_clock_wall_ms(),
+                          &operation)) {
         shared->events->publish(shared->owner, &operation);
     }
+}
+
+/* The index of the worker's rank that has computed the response, or else that of its engine. */
+static uint32_t find_rank(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
+                          const struct gv_stored_chain *chain)
+{
+    char key[GV_KEY_MAX];
+    uint32_t count = worker->rank_count > 0 && key_of(worker, key) ? worker->rank_count : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t depth;
+        gv_tries_match(shared->tries, key, chain->fingerprints, 1, &worker->ranks[i].index, 1,
+                       &depth);
+        if (depth > 0) {
+            return worker->ranks[i].index;
+        }
+    }
+    return worker->engine;
 }
 
 static bool has_same_trie(const struct gv_worker *a, const struct gv_worker *b)
@@ -159,12 +180,24 @@ void gv_stored_response_set_record(struct gv_request *request, struct gv_stored_
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_stored_record *stored = &request->stored.record;
-    const struct gv_worker *found = gv_registry_find_index(gv_proxy_view(proxy), now.worker);
-    if (stored->stamp > 0 && stored->chain.fingerprints[0] == now.chain.fingerprints[0] &&
-        stored->worker != now.worker) {
-        withdraw(proxy, stored);
+    const struct gv_registry_view *view = gv_proxy_view(proxy);
+    bool is_replay = stored->chain.fingerprints[0] == now.chain.fingerprints[0];
+    if (is_replay && stored->target != now.target) {
+        withdraw(proxy, stored->target, &stored->chain, stored->rank_stamp);
     }
-    now.stamp = found != NULL ? record(proxy, found, &now.chain) : 0;
+    if (is_replay && stored->worker != now.worker) {
+        withdraw(proxy, stored->worker, &stored->chain, stored->stamp);
+    }
+    /* The rank comes first, so that a node that knows the worker knows the rank too. */
+    now.rank_stamp = now.target != now.worker ? record(proxy, view, now.target, &now.chain) : 0;
+    now.stamp = record(proxy, view, now.worker, &now.chain);
+    /* An entry that is still fresh gets no new stamp, and a later replay must withdraw it. */
+    if (is_replay && now.rank_stamp == 0 && stored->target == now.target) {
+        now.rank_stamp = stored->rank_stamp;
+    }
+    if (is_replay && now.stamp == 0 && stored->worker == now.worker) {
+        now.stamp = stored->stamp;
+    }
     *stored = now;
 }
 
@@ -174,8 +207,10 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
     /* An id that this cluster has made shows its owner. One of another cluster may show only us. */
     bool shows_owner = gv_isolation_is_own_id(id) && request->plan.provider == NULL;
     struct gv_slice owner = shows_owner ? gv_slice_text("") : gv_tenant_limits_tenant(request);
+    const struct gv_leg *leg = gv_request_answer_leg(request);
     struct gv_stored_record now = {.chain = chain_of(proxy->shared, id, owner),
-                                   .worker = gv_request_answer_leg(request)->worker};
+                                   .worker = leg->worker,
+                                   .target = gv_leg_target(leg)};
     gv_stored_response_set_record(request, now);
     if (request->prompt.is_background) {
         keep_background_id(request, id);
@@ -238,7 +273,7 @@ static void bind(struct gv_plan *plan, struct gv_model_plans *model_plans,
 {
     gv_model_plans_bind(model_plans, worker, plan);
     plan->has_holder = true;
-    plan->holder = worker->engine;
+    plan->holder = plan->holder_rank = worker->engine;
     if (plan->other != NULL && worker->pool != GV_POOL_REGULAR) {
         gv_plan_change_side(plan); /* a new plan is on the regular side */
     }
@@ -264,10 +299,11 @@ bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
                              const struct gv_registry_view *view, struct gv_slice id,
                              struct gv_plan *plan, struct gv_model_plans *model_plans)
 {
-    const struct gv_worker *worker =
-        look_up(shared, view, chain_of(shared, id, gv_slice_text(""))).holder;
+    struct gv_stored_chain chain = chain_of(shared, id, gv_slice_text(""));
+    const struct gv_worker *worker = look_up(shared, view, chain).holder;
     if (worker != NULL) {
         bind(plan, model_plans, worker);
+        plan->holder_rank = find_rank(shared, worker, &chain);
     }
     return worker != NULL;
 }
@@ -365,7 +401,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         const struct gv_worker *worker = gv_registry_find_index(lookup->view, question->worker);
         struct gv_slice id = gv_slice_text(strrchr(lookup->path, '/') + 1);
         struct gv_stored_chain chain = chain_of(request->proxy->shared, id, gv_slice_text(""));
-        (void)record(request->proxy, worker, &chain);
+        (void)record(request->proxy, lookup->view, worker->index, &chain);
         bind(&request->plan, request->model_plans, worker);
     } else {
         ask_more(lookup);

@@ -10,6 +10,10 @@
  * it as they forget prompts. A node that does not know an id, because the operation is on its way
  * or the entry was evicted, asks all engines at once, and records who has it.
  *
+ * The data-parallel ranks of an engine share its stored responses, but not their KV cache. So the
+ * id is recorded at the rank that has computed the response too, and a request that continues it
+ * goes there (routing/filter/targets.h). That entry ages with the rank's cache.
+ *
  * A tenant may access only its own responses. Where the node can choose the id, the id encodes its
  * owner (isolation.h). Where the engine chooses it, a chain of three blocks is recorded: the id, a
  * marker "owned", and the tenant's name. If the chain of a later request matches exactly two
@@ -29,10 +33,11 @@
 #define GV_STORED_ASK_LIMIT_MS 3000u /* for the answer of one engine */
 
 /** Record that the answering worker has stored the response `id`. If the request has recorded the
- * same id for another worker, whose broken answer is now replayed, that entry is withdrawn. */
+ * same id for another worker or rank, whose broken answer is now replayed, that entry is
+ * withdrawn. */
 void gv_stored_response_record(struct gv_request *request, struct gv_slice id);
 
-/** The same for the chain and the worker of `now`. */
+/** The same for the chain, the worker and the target of `now`. */
 void gv_stored_response_set_record(struct gv_request *request, struct gv_stored_record now);
 
 /** Add a response id that encodes the tenant to the body, if the request of a tenant creates a

@@ -163,7 +163,7 @@ void gv_attempt_restore(struct gv_request *request, struct gv_attempt *aside)
     restore_plan(request, aside);
     request->stored.has_own_id = aside->stored.has_own_id;
     if (aside->stored.record.stamp > 0 &&
-        aside->stored.record.worker != request->stored.record.worker) {
+        aside->stored.record.target != request->stored.record.target) {
         gv_stored_response_set_record(request, aside->stored.record);
     }
 }

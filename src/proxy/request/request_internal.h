@@ -122,11 +122,14 @@ struct gv_stored_chain {
     uint32_t count;
 };
 
-/* The last trie operation that recorded which worker stores the response. */
+/* The last trie operations that recorded which worker stores the response, and which of its
+ * data-parallel ranks has computed it. */
 struct gv_stored_record {
     struct gv_stored_chain chain;
-    uint32_t worker; /* index */
-    uint32_t stamp;  /* of the operation; 0: there was none */
+    uint32_t worker;     /* index */
+    uint32_t stamp;      /* of the worker's operation; 0: there was none */
+    uint32_t target;     /* index of the rank; that of the worker if the engine has chosen */
+    uint32_t rank_stamp; /* like `stamp` */
 };
 
 /* The response that the request names, or that its engine stores; see stored_response.h. */

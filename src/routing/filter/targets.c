@@ -17,6 +17,17 @@ static bool is_open(const struct gv_eligibility *search, const struct gv_worker 
     return !gv_outlier_get(search->placement->load, rank->index).is_ejected;
 }
 
+/* A request that continues a stored response lacks the history, so no prefix leads it to the rank
+ * that has that cached. NULL: the rank is not known, or may not get the request. */
+static const struct gv_worker *find_holder(const struct gv_eligibility *search,
+                                           const struct gv_worker *worker)
+{
+    const struct gv_plan *plan = search->query->plan;
+    const struct gv_worker *rank =
+        plan->has_holder ? gv_worker_find_rank(worker, plan->holder_rank) : NULL;
+    return rank != NULL && is_open(search, rank) ? rank : NULL;
+}
+
 /* The workers move to the end of the array first, from where their targets cannot overwrite them:
  * a worker is only expanded if there is room. Ranks have indexes, so there nearly always is. */
 uint32_t gv_targets_expand(const struct gv_eligibility *search, uint32_t count)
@@ -36,9 +47,10 @@ uint32_t gv_targets_expand(const struct gv_eligibility *search, uint32_t count)
     for (uint32_t i = end - count; i < end; i++) {
         const struct gv_worker *worker = eligible[i];
         bool expands = (worker->rank_apis & api) != 0 && kept + worker->rank_count <= i + 1;
+        const struct gv_worker *holder = find_holder(search, worker);
         uint32_t first = kept;
         for (uint32_t rank = 0; expands && rank < worker->rank_count; rank++) {
-            if (is_open(search, &worker->ranks[rank])) {
+            if (holder != NULL ? holder->rank == rank : is_open(search, &worker->ranks[rank])) {
                 eligible[kept++] = &worker->ranks[rank];
             }
         }

@@ -3,8 +3,9 @@
  * request.
  *
  * Filters judge whole workers, since an engine is healthy, drained or at fault as a whole. Only a
- * stall or the client rules out a single rank. A worker with no suitable rank stays as it is, and
- * its engine chooses.
+ * stall or the client rules out a single rank. A stored response is continued at the rank that has
+ * computed it, unless that one is ruled out. A worker with no suitable rank stays as it is, and its
+ * engine chooses.
  */
 #ifndef GV_ROUTING_TARGETS_H
 #define GV_ROUTING_TARGETS_H

@@ -73,6 +73,7 @@ struct gv_plan {
     uint32_t loaded_model; /* the adapter or model that must be loaded (residency.h); 0: none */
     enum gv_named_adapter named_adapter;
     uint32_t holder;       /* index of an engine */
+    uint32_t holder_rank;  /* index of its rank that has computed the response; else `holder` */
     bool has_holder;       /* the request refers to a response that only engine `holder` stores */
     bool is_unlisted;      /* the request names a model that no worker lists */
     bool names_odd_path;   /* its name might lead a LoRA resolver astray; see engines/engine.h */
