@@ -1,6 +1,6 @@
 /*
  * test_rank_caches.c - what a data-parallel rank has cached, where no prompt shows it: by its KV
- * cache events, and by the stored responses that it has computed.
+ * cache events, and by the stored responses that it has computed. A session also outlives its rank.
  */
 #include "integration/ranks_fixture.h"
 
@@ -123,7 +123,41 @@ static void a_conversation_follows_its_client_or_a_stall_to_another_rank(void)
     gv_world_end(&world);
 }
 
+/* ---- ranks that are gone ---- */
+
+/* The node polls nothing, so the rejection is the first that it learns of the restart. Some of
+ * these streams do not say why they fail. */
+static void a_session_outlives_its_rank_in_every_api(void)
+{
+    static const char *const kinds[][2] = {
+        {"--kind=vllm", NULL}, {"--kind=vllm", "--older-vllm"}, {"--kind=sglang", NULL}};
+    for (int i = 0; i < 3 * API_COUNT; i++) {
+        const char *flags[] = {"--dp-size=2", kinds[i % 3][0], kinds[i % 3][1], NULL};
+        struct turn turn = {.api = (enum api)(i / 3), .is_stream = true};
+        if ((turn.api == API_GENERATE && i % 3 != 2) || (turn.api == API_RESPONSES && i % 3 == 1)) {
+            continue; /* the engine lacks the API, or ignores the rank there */
+        }
+        struct gv_world_node *node = gv_world_start_with(
+            &world, 1, flags,
+            ARGS("--health-check-interval-secs", "3600", "--health-success-threshold", "1",
+                 "--load-monitor-interval", "0", "--retry-max-retries", "2"));
+        turn.headers = naming(1);
+        CU_ASSERT_EQUAL(rank_for(node, turn), 1);
+        flags[0] = "--dp-size=1";
+        gv_process_kill(&world.workers[0].process);
+        gv_world_restart_worker(&world, &world.workers[0]);
+        turn.headers = NULL;
+        struct gv_reply reply = gv_talk_finish(post(node, turn));
+        CU_ASSERT_EQUAL(reply.status, 200);
+        CU_ASSERT(reply.whole);
+        CU_ASSERT_PTR_NULL(strstr(reply.body, "\"error\":{"));
+        CU_ASSERT_EQUAL(last_rank(&world.workers[0]), -1);
+        gv_world_end(&world);
+    }
+}
+
 GV_COARSE_VIRTUAL_SUITE("integration/rank_caches",
                         GV_CASE(each_rank_is_heard_and_evicts_only_its_own_prompts),
                         GV_CASE(a_stored_response_is_continued_at_its_rank_through_any_node),
-                        GV_CASE(a_conversation_follows_its_client_or_a_stall_to_another_rank))
+                        GV_CASE(a_conversation_follows_its_client_or_a_stall_to_another_rank),
+                        GV_CASE(a_session_outlives_its_rank_in_every_api))

@@ -29,6 +29,7 @@ static const struct phrase {
     {"available context size", {GV_VERDICT_TOO_LONG, 400}}, /* llama.cpp */
     {"data_parallel_rank ", {GV_VERDICT_NO_RANK, 400}},     /* vLLM */
     {"routed_dp_rank=", {GV_VERDICT_NO_RANK, 400}},         /* SGLang */
+    {"{'message': 'da...", {GV_VERDICT_NO_RANK, 400}},      /* vLLM 0.32 in a stream of Messages */
     {"too large to process", {GV_VERDICT_REJECTED, 500}},   /* llama.cpp: above its batch size */
     {"has never been loaded", {GV_VERDICT_NOT_FOUND, 400}}, /* SGLang: a LoRA adapter */
     {"LoRA is not enabled", {GV_VERDICT_NOT_FOUND, 400}},   /* SGLang */

@@ -43,6 +43,17 @@ static inline bool gv_leg_lacks_rank(const struct gv_request *request, const str
            !request->placing.rank_terms.is_named;
 }
 
+/** May that be why the leg has ended for `cause`? vLLM tears a stream of Responses whose rank it
+ * lacks, without a word. An engine that crashes does the same. */
+static inline bool gv_leg_may_lack_rank(const struct gv_request *request, const struct gv_leg *leg,
+                                        enum gv_cause cause)
+{
+    return cause == GV_CAUSE_CLOSED && leg->head_at_ms > 0 && !leg->reader.has_output &&
+           leg->reservation.has_rank && leg->reservation.rank > 0 &&
+           request->placing.rank_terms.api == GV_RANK_API_RESPONSES &&
+           !request->placing.rank_terms.is_named;
+}
+
 /** That has happened: have the engine checked, and name no rank in further attempts. */
 void gv_leg_ranks_give_up(struct gv_request *request, const struct gv_leg *leg);
 

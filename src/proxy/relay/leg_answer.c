@@ -57,6 +57,11 @@ enum gv_err gv_leg_read(struct gv_request *request, struct gv_leg *leg, struct g
     return err;
 }
 
+void gv_leg_assume_missing_rank(struct gv_leg *leg)
+{
+    leg->reader.verdict.kind = GV_VERDICT_NO_RANK;
+}
+
 void gv_leg_forget_answer(struct gv_leg *leg)
 {
     leg->has_head = false;

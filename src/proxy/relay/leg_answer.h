@@ -19,6 +19,9 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 GV_MUST_USE enum gv_err gv_leg_read(struct gv_request *request, struct gv_leg *leg,
                                     struct gv_slice *bytes);
 
+/** Take a response that was torn before any output for the rejection of its rank. */
+void gv_leg_assume_missing_rank(struct gv_leg *leg);
+
 /** Forget the response of a leg that was released, and free what is held of it. */
 void gv_leg_forget_answer(struct gv_leg *leg);
 

@@ -55,6 +55,12 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
         return (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i};
     }
     gv_broken_answer_find_worker(request, gv_leg_exclusion(request, leg, cause), &event);
+    /* The engine may as well have crashed, so it is only the last resort. */
+    if (!event.has_another && gv_leg_may_lack_rank(request, leg, cause)) {
+        gv_leg_assume_missing_rank(leg);
+        gv_leg_ranks_give_up(request, leg);
+        gv_broken_answer_find_worker(request, leg->worker, &event);
+    }
     return event;
 }
 
