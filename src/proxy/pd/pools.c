@@ -23,6 +23,19 @@ static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
     return false;
 }
 
+/* Is a regular worker out of service that has never told this node its models? */
+static bool has_unknown_regular(const struct gv_registry_view *view)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->pool == GV_POOL_REGULAR && worker->model_count == 0 &&
+            worker->state != GV_WORKER_READY && !gv_worker_is_loopback_only(worker)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct sides {
     bool has_regular;
     bool has_pairs;
@@ -201,9 +214,11 @@ enum gv_err gv_pools_choose(struct gv_plan *plan, const struct gv_pools_query *q
     if (serves_api && gv_plan_check_pair(plan, query->prompt, detail) == GV_PROBLEM_NONE) {
         return GV_OK;
     }
-    /* Pairs cannot serve the request. Workers that have gone may return, and may be regular. */
+    /* Pairs cannot serve the request. Workers that have gone may return, and may be regular. So may
+     * one that was down or drained when the node started. */
     struct gv_departed_models *departed = gv_registry_departed_models(query->shared->registry);
     if (gv_departed_models_has_in(departed, GV_POOL_REGULAR, query->model) ||
+        has_unknown_regular(query->view) ||
         (!serves_api && plan->is_unlisted && gv_departed_models_has(departed, query->model))) {
         plan->leg_count = 1;
         plan->legs[0].pool = GV_POOL_REGULAR;

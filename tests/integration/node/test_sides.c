@@ -249,6 +249,22 @@ static void requests_that_no_pair_can_serve_go_to_the_regular_engine(void)
     end();
 }
 
+/* The node cannot know the models of that engine, so it must not say that none can serve this. */
+static void a_regular_engine_that_is_down_from_the_start_may_serve_what_pairs_cannot(void)
+{
+    static const char body[] = "{\"model\":\"mock-model\",\"input\":\"hi\"}";
+    start_engines("sglang");
+    gv_process_kill(&regular->process);
+    struct gv_world_node *node =
+        gv_world_add_node(&world, ARGS("--worker-urls", regular->url, "--prefill", prefill->url,
+                                       "--decode", decode->url, "--worker-wait-secs", "0"));
+    await_healthy(2);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/embeddings", NULL, body), 503);
+    CU_ASSERT_EQUAL(gv_world_remove_worker(node, regular->url) / 100, 2);
+    GV_AWAIT_THAT(gv_talk_status(node->port, "POST", "/v1/embeddings", NULL, body), ==, 501);
+    end();
+}
+
 /* ---- sessions ---- */
 
 /* The first turns go where the hash alone would not put them, because the other side is drained. */
@@ -531,6 +547,7 @@ static void a_request_that_waits_for_a_worker_takes_either_side(void)
 GV_VIRTUAL_SUITE("node/sides", GV_CASE(each_model_uses_its_own_pools_however_they_are_given),
                  GV_CASE(models_may_have_pairs_of_different_protocols),
                  GV_CASE(requests_that_no_pair_can_serve_go_to_the_regular_engine),
+                 GV_CASE(a_regular_engine_that_is_down_from_the_start_may_serve_what_pairs_cannot),
                  GV_CASE(a_session_stays_on_its_side_at_every_node),
                  GV_CASE(no_request_fails_when_either_side_dies),
                  GV_CASE(a_side_that_answers_with_errors_is_left),
