@@ -76,6 +76,32 @@ const ofEngine = {
   }),
 };
 
+const setRanks = (engine, count) => { engine.flags[engine.flags.indexOf('--dp-size') + 1] = `${count}`; };
+
+// The engine has three ranks before and after each of these.
+const ofRanks = {
+  async 'rank frozen'(engine, random) {
+    const rank = random.between(0, 2);
+    noteInterruption(engine);
+    engine.wasFrozen = true; // nodes that do not choose among its ranks can blame only the engine
+    await engine.control('hold', { rank, frozen: true });
+    await sleep(random.between(2500, 4500));
+    await engine.control('hold', { rank });
+  },
+  async 'engine restarted with fewer ranks'(engine, random) {
+    setRanks(engine, random.between(1, 2));
+    await restart(engine, 'SIGKILL', random);
+    await sleep(random.between(500, 2500));
+    setRanks(engine, 3);
+    await restart(engine, 'SIGTERM', random);
+  },
+  async 'engine ignores the rank'(engine, random) {
+    await engine.control('ranks', { ignored: random.oneOf(['all', 'responses']) });
+    await sleep(random.between(500, 2500));
+    await engine.control('ranks', {});
+  },
+};
+
 const ofStore = {
   async 'store fails'({ engines }, random) {
     const member = engines.find(({ labels }) => labels?.kv_store);
@@ -158,8 +184,12 @@ const ofViews = Object.fromEntries(VIEWS.map((command) => [`vinectl ${command}`,
 // A lane is a list of faults that happen one after the other. Lanes run at the same time, so their faults overlap.
 export const lanesOf = (cluster) => {
   const lane = (faults, apply) => Object.entries(faults).map(([name, fault]) => ({ name, happen: apply(fault) }));
-  const ofModel = (model) => lane(ofEngine, (fault) => (random) =>
-    fault(random.oneOf(cluster.engines.filter((engine) => engine.model === model)), random, cluster));
+  const among = (faults, engines) =>
+    (engines.length === 0 ? [] : lane(faults, (fault) => (random) => fault(random.oneOf(engines), random, cluster)));
+  const ofModel = (model) => {
+    const engines = cluster.engines.filter((engine) => engine.model === model);
+    return [...among(ofEngine, engines), ...among(ofRanks, engines.filter(({ flags }) => flags.includes('--dp-size')))];
+  };
   const ofCluster = (faults) => lane(faults, (fault) => (random) => fault(cluster, random));
   const models = new Set(cluster.engines.map(({ model }) => model));
   return [...[...models].map(ofModel), ...[ofNodes, ofRules, ofProvider, ofViews, ofStore].map(ofCluster)];

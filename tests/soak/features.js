@@ -5,6 +5,7 @@ import { wordsOf } from './random.js';
 // few slots that requests wait in the nodes. The nodes know no engine of `cloud`. `mixed` has a regular engine and a
 // pair, whose protocol is not that of `paired`. `large` reports cached tokens only in Responses, as vLLM does by default.
 // Two of the three engines of `native` run in one process, and share a KV store. Two of `large` pull from each other.
+// One engine of `large` and of `small`, and one in each pool of `paired`, has data-parallel ranks.
 export const modelsOf = (random) => {
   const pairKind = random.oneOf(['vllm', 'sglang']);
   const mixedKind = pairKind === 'vllm' ? 'sglang' : 'vllm';
@@ -16,12 +17,14 @@ export const modelsOf = (random) => {
   const withStore = regular('--profile', 'external-store', '--capacity-tokens', '32768');
   const sharing = { ...regular(...withAdapters.flags, '--count', '2', '--shared-store-tokens', '65536'), labels: { kv_store: 'shared' } };
   const peers = regular('--count', '2', '--host-tokens', '65536', '--peer-port', '5710');
+  const withRanks = (engine) => ({ ...engine, flags: [...engine.flags, '--dp-size', '3', '--kv-events', '0'] });
+  const pair = ['prefill', 'decode'].map(inPair(pairKind));
   return {
     cloud: { kind: 'vllm', engines: [] },
-    large: { kind: 'vllm', hidesHits: true, engines: [peers, hybrid, withStore] },
-    small: { kind: 'sglang', engines: [small, small] },
+    large: { kind: 'vllm', hidesHits: true, engines: [peers, hybrid, withStore, withRanks(regular())] },
+    small: { kind: 'sglang', engines: [withRanks(small), small] },
     native: { kind: 'sglang', engines: [withAdapters, sharing] },
-    paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair(pairKind)) },
+    paired: { kind: pairKind, engines: pair.flatMap((engine) => [engine, withRanks(engine)]) },
     mixed: { kind: mixedKind, engines: [regular(), ...['prefill', 'decode'].map(inPair(mixedKind))] },
   };
 };

@@ -23,6 +23,8 @@ const FEATURES = {
   'regular side': exactAnd((exchange, line) => line.key === 'regular::mixed'),
   'paired side': exactAnd((exchange, line) => line.key === 'decode::mixed'),
   'loaded from the store': exactAnd(({ jobs }) => jobs.some((job) => job.loaded_tokens > 0)),
+  ...each(['regular', 'prefill'], (role) => [`cached at a chosen ${role} rank`,
+    exactAnd(({ jobs }) => jobs.some((job) => job.role === role && job.rank > 0 && job.cached_tokens > 0))]),
   'alias': exactAnd(({ request }) => request.name === 'alias'),
   'split': exactAnd(({ request }, line) => request.name === 'split' && line.model === 'paired'),
   'fallback': exactAnd(({ request }) => request.name === 'absent'),

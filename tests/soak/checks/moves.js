@@ -31,27 +31,31 @@ const openingOf = ({ body }) => body.prompt ?? body.text ?? (body.messages ?? bo
 // The line of a request that has failed or was retried may not name every worker that was chosen for it.
 const namesAllWorkers = (line) => line?.outcome === 'ok' && line.retries === 0;
 
+// A session also moves between the data-parallel ranks of one worker, which only the engine's ledger shows.
+const placeOf = (jobs, url) => `${url}@${jobs.findLast((job) => job.url === url)?.rank ?? ''}`;
+
 export const isMove = (line) => [line?.rule, line?.prefill_rule].includes('move');
 
 export class Moves {
   turns = new Map(); // of all rounds, by the opening of their conversation
 
   // Turns overlap, so all of a round are added before one is checked.
-  add({ request, lines: [line] }) {
+  add({ request, jobs, lines: [line] }) {
     const opening = openingOf(request);
     if (!this.turns.has(opening)) this.turns.set(opening, []);
-    const workers = namesAllWorkers(line) ? [line.worker, line.prefill].filter(Boolean) : ['unknown'];
+    const workers = namesAllWorkers(line) ? [line.worker, line.prefill].filter(Boolean).map((url) => placeOf(jobs, url))
+      : ['unknown'];
     this.turns.get(opening).push({ id: request.id, turn: request.turn, workers });
   }
 
-  check({ request, lines: [line] }) {
+  check({ request, jobs, lines: [line] }) {
     if (!isMove(line) || !namesAllWorkers(line)) return;
     assert.ok(line.session, 'a request without a session has moved');
     if (line.rule === 'move') {
       assert.equal(line.policy, 'prefix_cost', 'the policy of a move');
       assert.ok(line.eligible > 1, `it has moved among ${line.eligible} of ${line.key}`);
     }
-    const target = line.rule === 'move' ? line.worker : line.prefill;
+    const target = placeOf(jobs, line.rule === 'move' ? line.worker : line.prefill);
     // Only the turns of crowdOneEngine() are sure to be placed in their order.
     const earlier = this.turns.get(openingOf(request))
       .filter(({ id, turn }) => (turn === undefined ? id !== request.id : turn < request.turn));

@@ -51,8 +51,9 @@ export const moveByPulls = async (soak) => {
       await soak.exchange({ ...PLAIN, name: 'large', turn: 0, members: { messages: [{ role: 'user', content }], max_tokens: 4 } });
     }
   };
-  await whileDrained(cluster, others[0], random, () => whileDrained(cluster, others[1], random, async () => {
+  const playAtBoth = async () => {
     for (const peer of [first, second]) await atTheOther(cluster, peer, random, play);
-  }));
+  };
+  await others.reduce((action, other) => () => whileDrained(cluster, other, random, action), playAtBoth)();
   assert.ok((await (await fetch(`${first.url}/_mock/stats`)).json()).pulled_tokens > 0, 'no prefix was pulled');
 };
