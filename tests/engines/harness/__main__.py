@@ -31,6 +31,7 @@ STARTERS: dict[str, Callable[..., Engine]] = {
     "sglang-prefill": engines.sglang_prefill,
     "sglang-decode": engines.sglang_decode,
     "sglang-ranks": engines.sglang_ranks,
+    "vllm-ranks": engines.vllm_ranks,
     "vllm-trained": engines.vllm_trained,
     "vllm-hybrid": engines.vllm_hybrid,
     "vllm-store": engines.vllm_store,

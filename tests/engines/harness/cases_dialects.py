@@ -12,7 +12,8 @@ import shutil
 
 from harness import client
 from harness.case import Case, Group, chat, expect, words
-from harness.engines import IS_NEWEST_VLLM, MODEL, NotInstalledError, Setup, llama, ollama, vllm
+from harness.cases_events import EVENTS
+from harness.engines import MODEL, Setup, llama, ollama, vllm, with_ranks
 from harness.fleet import Fleet, as_workers, mesh
 from launcher.loopback import free_port
 from launcher.process import wait_for
@@ -30,13 +31,13 @@ def question(seed: int) -> list[dict[str, str]]:
 
 def hybrid_hosts(setup: Setup) -> Fleet:
     """One engine of four ranks, as two hosts with an API server each."""
-    if IS_NEWEST_VLLM:
-        raise NotInstalledError("on a CPU, this vLLM needs a NUMA node for each rank")
     shared = (
-        *("--data-parallel-size", "4", "--data-parallel-size-local", "2", "--data-parallel-hybrid-lb"),
+        *("--data-parallel-size-local", "2", "--data-parallel-hybrid-lb"),
         *("--data-parallel-address", "127.0.0.1", "--data-parallel-rpc-port", str(free_port())),
+        *("--kv-events-config", json.dumps(EVENTS)),
     )
     hosts = [vllm(setup, f"vllm-from-{rank}", *shared, "--data-parallel-start-rank", str(rank)) for rank in (0, 2)]
+    hosts = [with_ranks(host, 4) for host in hosts]
     return Fleet(setup, "hybrid", hosts, lambda engines: ["--dp-aware", *as_workers(engines)], nodes=2)
 
 

@@ -170,15 +170,13 @@ def names_a_wrong_protocol(fleet: Fleet) -> str:
     return check_pair(fleet, [*options, "vllm-store"], [*options, "vllm"], "--pd-protocol")
 
 
-def names_ranks(fleet: Fleet) -> str:
-    """The repeated prompt must reach the same rank, or its miss would be reported too."""
-    options = [*as_workers(fleet.engines), *NO_EVENTS]
-    with mesh(fleet.setup, options) as (router,):
-        expect_named(doctor(fleet, router), {fleet.engines[0].url: {"--dp-aware"}})
-    with mesh(fleet.setup, [*options, "--dp-aware"]) as (router,):
-        wait_for_workers(router)
-        expect_named(doctor(fleet, router), {})
-    return "--dp-aware"
+def finds_no_fault_with_ranks(fleet: Fleet) -> str:
+    """The repeated prompt must reach the same rank, or its miss would be reported."""
+    for flags in ([], ["--dp-aware"]):
+        with mesh(fleet.setup, [*as_workers(fleet.engines), *flags]) as (router,):
+            wait_for_workers(router)
+            expect_named(doctor(fleet, router), {})
+    return "with and without --dp-aware"
 
 
 def cases(kind: str) -> list[Case]:
@@ -190,7 +188,7 @@ GROUPS = [
     Group(cases("vllm"), three_vllm),
     Group(cases("sglang"), three_sglang),
     Group(cases("llama"), three_llama),
-    Group([Case("vllm_ranks_doctor_names_dp_aware", names_ranks)], cases_vllm.ranks),
+    Group([Case("vllm_ranks_doctor_finds_no_fault", finds_no_fault_with_ranks)], cases_vllm.ranks),
     Group([Case("sglang_pair_doctor_names_a_wrong_bootstrap_port", names_a_wrong_bootstrap_port)], fleets.sglang_pair),
     Group([Case("vllm_pair_doctor_names_a_wrong_protocol", names_a_wrong_protocol)], cases_vllm.pair),
 ]

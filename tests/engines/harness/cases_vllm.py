@@ -10,7 +10,7 @@ from harness import client, fleets
 from harness.case import Case, Group, chat, expect, words
 from harness.cases_events import EVENTS, source_of
 from harness.cases_routing import converse
-from harness.engines import MODEL, Engine, Setup, vllm
+from harness.engines import MODEL, Engine, Setup, vllm, vllm_ranks
 from harness.fleet import Fleet
 from launcher.process import wait_for
 
@@ -70,7 +70,7 @@ def ranks_are_workers(fleet: Fleet, hits_metric: str = "vllm:prefix_cache_hits_t
 
 
 def ranks(setup: Setup) -> Fleet:
-    engine = vllm(setup, "vllm-ranks", "--data-parallel-size", "2", "--kv-events-config", json.dumps(EVENTS))
+    engine = vllm_ranks(setup, "vllm-ranks", "--kv-events-config", json.dumps(EVENTS))
     return Fleet(setup, "ranks", [engine], lambda engines: ["--dp-aware", "--worker-urls", engines[0].url])
 
 

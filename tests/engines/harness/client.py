@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any
 
 TIMEOUT_S = 300.0
+RANK_HEADER = "x-data-parallel-rank"
 
 
 @dataclass
@@ -49,13 +50,22 @@ class Answer:
 
 
 def request(
-    port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S, key: str = "", *, name: str = ""
+    port: int,
+    path: str,
+    body: Any = None,
+    timeout_s: float = TIMEOUT_S,
+    key: str = "",
+    *,
+    name: str = "",
+    rank: int | str | None = None,
 ) -> http.client.HTTPConnection:
     """Send a request with the id `name`, and leave the answer unread. The caller closes the connection."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_s)
     headers = {"authorization": f"Bearer {key}"} if key else {}
     if name:
         headers["x-request-id"] = name
+    if rank is not None:
+        headers[RANK_HEADER] = str(rank)
     if body is None:
         connection.request("GET", path, headers=headers)
     else:
@@ -64,10 +74,12 @@ def request(
     return connection
 
 
-def ask(port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S, key: str = "") -> Answer:
+def ask(
+    port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S, key: str = "", *, rank: int | None = None
+) -> Answer:
     """Send a request and read the whole answer. Raises TimeoutError after `timeout_s` of silence."""
     began = time.monotonic()
-    connection = request(port, path, body, timeout_s, key)
+    connection = request(port, path, body, timeout_s, key, rank=rank)
     try:
         response = connection.getresponse()
         headers = {name.lower(): value for name, value in response.getheaders()}
@@ -105,8 +117,12 @@ class Stream:
 
 def metric(port: int, name: str, **labels: str) -> float:
     """The sum of a metric's series that carry `labels`; 0 when there is none."""
+    return metric_in(ask(port, "/metrics"), name, **labels)
+
+
+def metric_in(page: Answer, name: str, **labels: str) -> float:
     total = 0.0
-    for line in ask(port, "/metrics").body.decode().splitlines():
+    for line in page.body.decode().splitlines():
         found = re.fullmatch(rf"{re.escape(name)}(\{{.*\}})? (\S+)", line)
         if found and all(f'{key}="{value}"' in (found[1] or "") for key, value in labels.items()):
             total += float(found[2])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes.util
 import json
 import os
+import random
 import re
 import signal
 import subprocess
@@ -16,7 +17,7 @@ from typing import IO
 from harness import client
 from harness.model import download_trained
 from launcher.forked import ForkServer
-from launcher.loopback import free_port, responds, url_of
+from launcher.loopback import GIVEN_PORTS, bound_port, free_port, responds, url_of
 from launcher.process import Child, NotReadyError, Program
 
 START_S = 1200.0
@@ -144,6 +145,17 @@ class Engine(Program):
         self.wait()
 
 
+def ports_of_ranks(count: int) -> int:
+    """The first of `count` free ports in a row, below those that a connection could take while the engine restarts."""
+    end = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text(encoding="utf-8").split()[0])
+    for first in random.sample(range(1024, end - count), k=min(1000, end - count - 1024)):
+        ports = range(first, first + count)
+        if GIVEN_PORTS.isdisjoint(ports) and all(map(bound_port, ports)):
+            GIVEN_PORTS.update(ports)
+            return first
+    raise NotReadyError(f"no {count} free ports in a row")
+
+
 def python_engine(setup: Setup, kind: str, name: str, arguments: list[str], more: Environment | None) -> Engine:
     """`python -m` with `arguments`, forked from the server of its kind."""
     if kind == "vllm":
@@ -247,10 +259,10 @@ def vllm_store(setup: Setup, name: str, *options: str) -> Engine:
 
 
 def vllm_nixl(setup: Setup, name: str, *options: str, on_failure: str = "fail") -> Engine:
-    """It prefills or decodes with the NixlConnector, over TCP."""
+    """It prefills or decodes with the NixlConnector, over TCP. A second rank takes the next port."""
     connector = {"kv_connector": "NixlConnector", "kv_role": "kv_both", "kv_buffer_device": "cpu"}
     config = json.dumps(connector | {"kv_load_failure_policy": on_failure})
-    address = {"VLLM_NIXL_SIDE_CHANNEL_HOST": "127.0.0.1", "VLLM_NIXL_SIDE_CHANNEL_PORT": str(free_port())}
+    address = {"VLLM_NIXL_SIDE_CHANNEL_HOST": "127.0.0.1", "VLLM_NIXL_SIDE_CHANNEL_PORT": str(ports_of_ranks(2))}
     engine = vllm(setup, name, "--kv-transfer-config", config, *options, environment=address)
     use_nixl(setup, engine, VLLM["PYTHONPATH"])
     return engine
@@ -331,14 +343,41 @@ def sglang_reciter_pair(setup: Setup) -> list[Engine]:
     return [start(setup, f"sglang-reciter-{role}", *own, model=model) for role, start in starters.items()]
 
 
+def with_ranks(engine: Engine, count: int = 2) -> Engine:
+    """Give a vLLM or SGLang so many data-parallel ranks from its next start on."""
+    flag = "--dp-size" if engine.kind == "sglang" else "--data-parallel-size"
+    if flag not in engine.command:
+        engine.command += [flag, ""]
+    engine.command[engine.command.index(flag) + 1] = str(count)
+    if engine.kind == "sglang":  # it wants a core named for each
+        engine.environment["SGLANG_CPU_OMP_THREADS_BIND"] = "|".join(str(rank % 2) for rank in range(count))
+    elif IS_NEWEST_VLLM:  # it wants a NUMA node for each
+        engine.environment |= {
+            "VLLM_CPU_SIM_MULTI_NUMA": "1",
+            "VLLM_CPU_OMP_THREADS_BIND": "auto",
+            "VLLM_CPU_NUM_OF_RESERVED_CPU": "0",
+        }
+    return engine
+
+
 def sglang_ranks(setup: Setup, name: str, *options: str) -> Engine:
-    """Two data-parallel ranks. SGLang wants a core named for each."""
-    return sglang(setup, name, "--dp-size", "2", *options, environment={"SGLANG_CPU_OMP_THREADS_BIND": "0|1"})
+    return with_ranks(sglang(setup, name, *options))
+
+
+def vllm_ranks(setup: Setup, name: str, *options: str) -> Engine:
+    return with_ranks(vllm(setup, name, *options))
+
+
+def vllm_experts(setup: Setup, name: str, *options: str) -> Engine:
+    """Two ranks that share the experts of their model, and therefore step together."""
+    if not IS_NEWEST_VLLM:
+        raise NotInstalledError("ranks that share experts need --newest-vllm")
+    return with_ranks(vllm(setup, name, *options, model=setup.models / "experts"))
 
 
 def sglang_events(ranks: int = 1) -> list[str]:
     """Options of an SGLang that publishes its KV cache events. Each rank takes the next ports."""
-    ports = {name: f"tcp://*:{free_port(ranks)}" for name in ("endpoint", "replay_endpoint")}
+    ports = {name: f"tcp://*:{ports_of_ranks(ranks)}" for name in ("endpoint", "replay_endpoint")}
     return ["--kv-events-config", json.dumps({"publisher": "zmq"} | ports)]
 
 

@@ -180,6 +180,18 @@ def write_sliding(folder: Path, tokenizer: Tokenizer, weights: Weights) -> None:
     )
 
 
+def write_experts(folder: Path, tokenizer: Tokenizer, weights: Weights) -> None:
+    """A Mixtral whose two experts are copies of the Llama's layers, so it says the same."""
+    own = {name: tensor for name, tensor in weights.items() if ".mlp." not in name}
+    for layer in range(LAYERS):
+        name = f"model.layers.{layer}"
+        own[f"{name}.block_sparse_moe.gate.weight"] = np.eye(2, HIDDEN, dtype=np.float32)
+        for expert, (new, old) in itertools.product((0, 1), (("w1", "gate"), ("w2", "down"), ("w3", "up"))):
+            own[f"{name}.block_sparse_moe.experts.{expert}.{new}.weight"] = weights[f"{name}.mlp.{old}_proj.weight"]
+    config = {"num_local_experts": 2, "num_experts_per_tok": 1}
+    write_checkpoint(folder, tokenizer, own, architectures=["MixtralForCausalLM"], model_type="mixtral", **config)
+
+
 def write_hybrid(folder: Path, tokenizer: Tokenizer, weights: Weights) -> None:
     """A Qwen3.5 of two layers: one of Gated DeltaNet, and one of full attention.
 
@@ -339,7 +351,7 @@ def download_trained(cache: Path) -> Path:
 
 
 def write_all(folder: Path, documents: Path) -> None:
-    """Write `folder`/llama, `folder`/sliding, `folder`/hybrid, `folder`/adapter and `folder`/tiny.gguf."""
+    """Write llama, sliding, experts, hybrid, adapter and tiny.gguf into `folder`."""
     sources = [*documents.rglob("*.md"), *documents.parent.glob("include/**/*.h")]  # docs/ alone is too short
     texts = [path.read_text(encoding="utf-8") for path in sorted(sources)]
     tokenizer = make_tokenizer(texts)
@@ -347,6 +359,7 @@ def write_all(folder: Path, documents: Path) -> None:
     add_passage(tokenizer, weights)
     write_checkpoint(folder / "llama", tokenizer, weights)
     write_sliding(folder / "sliding", tokenizer, weights)
+    write_experts(folder / "experts", tokenizer, weights)
     write_hybrid(folder / "hybrid", tokenizer, weights)
     write_adapter(folder / "adapter")
     write_gguf(folder / "tiny.gguf", folder / "llama")

@@ -31,7 +31,17 @@ def add_kernels(module: Any) -> None:
     vars(module).update({name: value for name, value in vars(own).items() if name.endswith("_cpu")})
 
 
-CHANGES = {"vllm.platforms.cpu": use_runner_without_triton, "vllm._cpu_ops": add_kernels}
+def add_collectives(module: Any) -> None:
+    own = importlib.import_module("cpu_experts")
+    module.CpuCommunicator.all_gatherv = own.all_gatherv
+    module.CpuCommunicator.reduce_scatterv = own.reduce_scatterv
+
+
+CHANGES = {
+    "vllm.platforms.cpu": use_runner_without_triton,
+    "vllm._cpu_ops": add_kernels,
+    "vllm.distributed.device_communicators.cpu_communicator": add_collectives,
+}
 
 
 class ChangingLoader(importlib.machinery.SourceFileLoader):
