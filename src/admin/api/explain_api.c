@@ -99,14 +99,14 @@ static json_t *leg_json(const struct gv_admin_parts *parts, const struct gv_expl
                    leg->prompt_bytes);
         add_rank(json_array_get(candidates, i), explain, candidate->worker);
     }
-    json_t *json =
-        json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
-                  gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
-                  decision->policy != NULL ? decision->policy : "", "rule",
-                  gv_rule_name(decision->rule), "why", gv_rule_meaning(decision->rule), "depth",
-                  (int)decision->depth, "blocks", (int)decision->block_count, "load",
-                  (int)decision->load, "eligible", (int)decision->eligible_count, "panic",
-                  leg->panics, "candidates", candidates, "passed_over", passed_over_json(leg));
+    json_t *json = json_pack(
+        "{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
+        gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
+        decision->policy != NULL ? decision->policy : "", "rule", gv_rule_name(decision->rule),
+        "why", gv_rule_meaning(decision->rule), "depth", (int)decision->depth, "blocks",
+        (int)decision->block_count, "load", (int)gv_decision_worker_load(decision), "eligible",
+        (int)decision->eligible_count, "panic", leg->panics, "candidates", candidates,
+        "passed_over", passed_over_json(leg));
     if (leg->worker[0] != '\0') {
         add_rank(json, explain, decision->worker);
     }

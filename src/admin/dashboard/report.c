@@ -55,7 +55,7 @@ static json_t *request_json(const struct gv_recent_request *request, uint64_t no
         json_object_set_new(json, "why", json_string(gv_rule_meaning(decision->rule)));
         json_object_set_new(json, "depth", json_integer(decision->depth));
         json_object_set_new(json, "blocks", json_integer(decision->block_count));
-        json_object_set_new(json, "load", json_integer(decision->load));
+        json_object_set_new(json, "load", json_integer(gv_decision_worker_load(decision)));
         json_object_set_new(json, "eligible", json_integer(decision->eligible_count));
     }
     return json;

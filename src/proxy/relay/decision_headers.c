@@ -22,7 +22,7 @@ static enum gv_err append_leg(const struct gv_request *request, const struct gv_
     char rank[16];
     snprintf(rank, sizeof rank, "%d", (int)gv_leg_rank(leg));
     snprintf(match, sizeof match, "%u/%u", decision->depth, decision->block_count);
-    snprintf(load, sizeof load, "%u", decision->load);
+    snprintf(load, sizeof load, "%u", gv_decision_worker_load(decision));
     snprintf(predicted, sizeof predicted, "%llu",
              (unsigned long long)gv_completion_predicted(request, leg));
     const struct {

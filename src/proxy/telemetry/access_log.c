@@ -213,7 +213,7 @@ static const char *ttft_result(const struct gv_access_record *record)
  * worker.
  * Field depth: The leading blocks of the prompt that the worker was expected to have cached.
  * Field blocks: All blocks of the prompt; one has --block-bytes.
- * Field load: The requests that all nodes had at the worker, or at its `dp_rank`, without this one.
+ * Field load: The requests that all nodes had at the worker, without this one.
  * Field eligible: The number of workers, or of their ranks, that could have been chosen.
  * Field prefill_rule: As `rule`, for the prefill worker; or why the prefill was skipped.
  * Field prefill_depth: As `depth`, for the prefill worker.
@@ -286,12 +286,12 @@ static void write_line(const struct gv_access_record *record, enum gv_log_level 
         GV_STR("rule", decision->rule != GV_RULE_NONE ? gv_rule_name(decision->rule) : ""),
         GV_UINT("depth", decision->depth),
         GV_UINT("blocks", decision->block_count),
-        GV_UINT("load", decision->load),
+        GV_UINT("load", gv_decision_worker_load(decision)),
         GV_UINT("eligible", decision->eligible_count),
         GV_STR("prefill_rule", prefill->rule != GV_RULE_NONE ? gv_rule_name(prefill->rule)
                                                              : gv_skip_name(record->skip)),
         GV_UINT("prefill_depth", prefill->depth),
-        GV_UINT("prefill_load", prefill->load),
+        GV_UINT("prefill_load", gv_decision_worker_load(prefill)),
         GV_UINT("predicted_tokens", record->predicted_tokens),
         GV_INT("cached_tokens", record->has_cached ? (int64_t)record->cached_tokens : -1),
         GV_REAL("wait_ms", (double)delays->wait_us / 1e3),

@@ -149,7 +149,7 @@ static void describe_leg(const struct gv_leg *leg, struct gv_otlp_attributes *to
     gv_otlp_add_text(to, "grapevine.rule", gv_rule_name(decision->rule));
     gv_otlp_add_number(to, "grapevine.prompt_blocks", decision->block_count);
     gv_otlp_add_number(to, "grapevine.matched_blocks", decision->depth);
-    gv_otlp_add_number(to, "grapevine.worker_load", decision->load);
+    gv_otlp_add_number(to, "grapevine.worker_load", gv_decision_worker_load(decision));
 }
 
 void gv_trace_end_leg(struct gv_request *request, const struct gv_leg *leg)

@@ -121,6 +121,14 @@ static const struct gv_worker *choose_rank(const struct gv_eligibility *search,
     return find_chosen(&request, decision);
 }
 
+static uint32_t sibling_load(const struct gv_placement *placement, const struct gv_worker *rank)
+{
+    struct gv_load all = gv_load_get(placement->load, rank->engine);
+    struct gv_load own = gv_load_get(placement->load, rank->index);
+    int64_t others = (int64_t)all.own_count + all.remote_count - own.own_count - own.remote_count;
+    return others > 0 ? (uint32_t)others : 0;
+}
+
 /* Let the policy choose among the targets of the eligible workers. */
 static enum gv_pick_result decide(const struct gv_eligibility *search,
                                   struct gv_reservation *reservation)
@@ -142,6 +150,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search,
         reservation->has_rank = target->is_rank;
         reservation->rank = target->rank;
         reservation->engine = target->engine;
+        decision->sibling_load = target->is_rank ? sibling_load(search->placement, target) : 0;
     }
     return decision->hold.reason != GV_HOLD_NONE ? GV_PICK_HELD : GV_PICK_PLACED;
 }

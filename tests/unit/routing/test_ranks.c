@@ -186,6 +186,8 @@ static void prompts_spread_over_all_targets_and_return_to_their_own(void)
             if (policy == 0) {
                 CU_ASSERT_EQUAL(held[i].decision.load, 0);
             }
+            CU_ASSERT_EQUAL(gv_decision_worker_load(&held[i].decision) + 1,
+                            gv_load_get(node.placement.load, worker->index).own_count);
             expect_sum_of_ranks(worker);
         }
         CU_ASSERT_EQUAL(gv_load_own_total(node.placement.load), TARGETS);

@@ -61,6 +61,7 @@ struct gv_decision {
     uint64_t held_bytes;   /* prompt bytes that its KV cache should hold */
     uint32_t load;         /* requests in flight there, without this one */
     uint32_t sequences;    /* of these requests */
+    uint32_t sibling_load; /* if `worker` is a rank: requests in flight at the others */
     uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
     uint64_t answer_bytes; /* expected KV memory of its responses and a batch's other prompts */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
@@ -71,6 +72,12 @@ struct gv_decision {
     struct gv_candidate *candidates; /* borrowed from the caller; NULL: not wanted */
     uint32_t candidate_room;
 };
+
+/** The other requests in flight at the whole worker, which is what users are shown. */
+static inline uint32_t gv_decision_worker_load(const struct gv_decision *decision)
+{
+    return decision->load + decision->sibling_load;
+}
 
 const char *gv_cost_name(uint32_t cost);
 const char *gv_rule_name(enum gv_rule rule);

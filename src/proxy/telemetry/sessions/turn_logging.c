@@ -62,7 +62,7 @@ static void describe_workers(const struct gv_request *request, struct gv_turn_fa
     if (is_pair && request->legs[GV_LEG_DECODE].endpoint != NULL) {
         texts[GV_TURN_WORKER] = gv_slice_text(request->legs[GV_LEG_DECODE].endpoint->url);
     }
-    turn->load = first->reservation.decision.load;
+    turn->load = gv_decision_worker_load(&first->reservation.decision);
     if (plan->session.turns == 0 || plan->session.worker == gv_leg_target(first)) {
         return;
     }
