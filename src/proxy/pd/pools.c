@@ -23,7 +23,7 @@ static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
     return false;
 }
 
-/* Is a regular worker out of service that has never told this node its models? */
+/* Is a regular worker out of service whose models this node has never learned? */
 static bool has_unknown_regular(const struct gv_registry_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
