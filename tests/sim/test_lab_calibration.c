@@ -18,17 +18,19 @@ static void run(const char *flags, const char *contender, int seed)
     CU_ASSERT_EQUAL_FATAL(lab(flags, last), 0);
 }
 
-/* Each row is one run of vLLM 0.36 under tools/h100, behind one node with --admission off. */
+/* Each row is one run of vLLM 0.36 under tools/h100, behind one node with --admission off. In the
+ * first run with ranks, the engine chose among them. */
 static void turns_hits_and_ttft_are_those_of_real_vllm(void)
 {
     static const struct {
         const char *flags;
         double turns_per_minute, hit_rate, ttft_p99_s;
-    } rows[] = {{AGENTS "--engine dense --engines 2 --users 15", 111.4, 0.92, 2.4},
-                {AGENTS "--engine dense --engines 2 --users 42", 54.0, 0.11, 24.1},
-                {LONG, 31.9, 0.05, 68.7},
-                {AGENTS "--engine ranks --engines 1 --users 30", 48.7, 0.44, 16.2},
-                {AGENTS "--engine ranks --engines 1 --users 30 --dp-aware", 116.2, 0.93, 4.1}};
+    } rows[] = {
+        {AGENTS "--engine dense --engines 2 --users 15", 111.4, 0.92, 2.4},
+        {AGENTS "--engine dense --engines 2 --users 42", 54.0, 0.11, 24.1},
+        {LONG, 31.9, 0.05, 68.7},
+        {AGENTS "--engine ranks --engines 1 --users 30 --rank-routing off", 48.7, 0.44, 16.2},
+        {AGENTS "--engine ranks --engines 1 --users 30 --dp-aware", 116.2, 0.93, 4.1}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         double turns = 0, hit_rate = 0, p99_s = 0;
         for (int seed = 1; seed <= SEEDS; seed++) {
@@ -68,31 +70,15 @@ static void the_same_overload_corrects_a_size_that_is_twice_the_truth(void)
     }
 }
 
-static void ranks_run_beside_pools_faults_and_events(void)
-{
-    static const char *const others[] = {"--prefill-engines 1",
-                                         "--prefill-engines 1 --dispatch concurrent --dp-aware",
-                                         "--situation stall --patience-s 5",
-                                         "--situation slow --patience-s 20 --dp-aware",
-                                         "--situation foreign --profile direct-client",
-                                         "--profile direct-client,external-store --dp-aware",
-                                         "--knowledge events --causes --dp-aware"};
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        CU_ASSERT_EQUAL(lab(AGENTS "--engine ranks --engines 2 --dp-size 3 --users 20 --json "
-                                   "--seconds 120 --prompt-delay-ms 500 --contenders prefix_cost",
-                            others[i]),
-                        0);
-        GV_ASSERT_THAT(printed_number("hit_rate"), >, 0);
-    }
-}
-
 static void flags_that_such_engines_would_ignore_are_refused(void)
 {
     static const char *const rows[][2] = {
         {"--engine h200", "dense, moe, ranks or hybrid"},
         {"--engine moe --prefill 9000", "has its own times"},
         {"--engine ranks --dp-aware --resize-to 6", "--dp-aware takes no"},
-        {"--engine ranks --dp-aware --engines 126", "at most 1000 ranks"}};
+        {"--engine ranks --dp-aware --engines 126", "at most 1000 ranks"},
+        {"--engine ranks --engines 223", "fewer than 2000"},
+        {"--engine ranks --rank-routing off --knowledge truth", "ranks take no"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         CU_ASSERT_EQUAL(lab("--agents coding", rows[i][0]), 2);
         GV_ASSERT_CONTAINS(printed, rows[i][1]);
@@ -102,5 +88,4 @@ static void flags_that_such_engines_would_ignore_are_refused(void)
 GV_SUITE("sim/lab_calibration", GV_CASE(turns_hits_and_ttft_are_those_of_real_vllm),
          GV_CASE(a_sudden_overload_with_late_first_tokens_leaves_a_true_size_alone),
          GV_CASE(the_same_overload_corrects_a_size_that_is_twice_the_truth),
-         GV_CASE(ranks_run_beside_pools_faults_and_events),
          GV_CASE(flags_that_such_engines_would_ignore_are_refused))

@@ -57,12 +57,12 @@ static void an_engine_counts_a_prompt_once_when_it_admits_it(void)
     lab_engine_init(&engine, &corpus, options.engine);
     lab_engine_submit(&engine, &jobs[0], now_us);
     lab_engine_submit(&engine, &jobs[1], now_us);
-    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).queried_tokens, 640);
-    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).cached_tokens, 0);
+    CU_ASSERT_EQUAL(lab_rank_lookups(&engine).queried_tokens, 640);
+    CU_ASSERT_EQUAL(lab_rank_lookups(&engine).cached_tokens, 0);
     finish_job(&engine, &now_us);
     finish_job(&engine, &now_us);
-    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).queried_tokens, 1640);
-    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).cached_tokens, 640);
+    CU_ASSERT_EQUAL(lab_rank_lookups(&engine).queried_tokens, 1640);
+    CU_ASSERT_EQUAL(lab_rank_lookups(&engine).cached_tokens, 640);
     lab_engine_deinit(&engine);
     corpus_free(&corpus);
 }

@@ -124,7 +124,7 @@ static void an_external_store_shows_by_its_hits_and_states_no_size(void)
     CU_ASSERT_EQUAL(cached_after(40), 0);
     CU_ASSERT_FALSE(stated().has_host);
     CU_ASSERT_EQUAL(cached_after(38), 6528);
-    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).cached_tokens, 6528);
+    CU_ASSERT_EQUAL(lab_rank_lookups(&engine).cached_tokens, 6528);
     CU_ASSERT(stated().has_host);
     CU_ASSERT_EQUAL(stated().host_tokens, 0);
     close_engine();
@@ -160,8 +160,8 @@ static void a_direct_client_adds_misses_to_the_counters(void)
 {
     open_engine("direct-client");
     CU_ASSERT_EQUAL(cached_after(0), 6528);
-    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).queried_tokens, 6410 + 7050 + 2 * 4000);
-    CU_ASSERT_EQUAL(lab_engine_lookups(&engine).cached_tokens, 6528);
+    CU_ASSERT_EQUAL(lab_rank_lookups(&engine).queried_tokens, 6410 + 7050 + 2 * 4000);
+    CU_ASSERT_EQUAL(lab_rank_lookups(&engine).cached_tokens, 6528);
     close_engine();
 }
 
@@ -179,7 +179,8 @@ static void a_profile_sets_default_flags_which_others_override(void)
                 {"--slots 1 --profile llama", 0, "slots 1,"},
                 {"--profile hybrid,", 2, "takes some of dense,hybrid,"},
                 {"--profile llama,ranks", 2, "neither ranks"},
-                {"--profile ranks --knowledge events", 2, "ranks takes no"}};
+                {"--profile ranks --rank-routing off --no-lockstep", 0,
+                 " --no-lockstep --rank-routing off"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         CU_ASSERT_EQUAL(lab("--agents coding --seconds 2 --judge 1-1", rows[i].flags),
                         rows[i].code);

@@ -101,16 +101,14 @@ bool lab_engine_named(const char *name, struct lab_options *options)
     return true;
 }
 
-/* Every engine is taken to hold every system prompt, as far as they fit into half its memory. */
+/* Every engine or rank is taken to hold every system prompt, as far as they fit into half its
+ * memory. */
 double lab_agents_that_fit(const struct lab_options *options)
 {
     const struct session_source *source = &options->agents.source;
     double memory = fmax((double)options->engine.memory_tokens, (double)lab_host_tokens(options));
-    if (options->profile.rank_count > 0) {
-        memory /= options->profile.rank_count; /* a session comes to each rank in time */
-    }
     double shared = (double)source->shape.shared_tokens * source->shape.shared_count *
-                    lab_model_count(&options->agents);
+                    lab_model_count(&options->agents) * fmax(options->profile.rank_count, 1);
     uint32_t prefill = options->pairs.prefill_engines;
     return (prefill > 0 ? prefill : options->engines) * (memory - fmin(shared, memory / 2)) /
            (sessions_measure(source).own_tokens + lab_checkpoint_tokens(&options->profile));

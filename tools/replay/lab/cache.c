@@ -382,7 +382,7 @@ void lab_engine_count_lookup(struct lab_engine *engine, struct sched_request *wo
 
 static void release(void *cache, struct sched_request *work)
 {
-    lab_engine_count_lookup(GV_CONTAINER(cache, struct lab_engine, cache)->whole, work);
+    lab_engine_count_lookup(GV_CONTAINER(cache, struct lab_engine, cache), work);
     release_all(cache, GV_CONTAINER(work, struct lab_job, work));
 }
 

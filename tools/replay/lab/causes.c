@@ -10,12 +10,16 @@ static uint64_t cached_at(const struct lab_engine *engine, const struct corpus_p
     return device > host ? device : host;
 }
 
-static uint64_t most_cached(const struct lab *lab, const struct corpus_prompt *prompt, uint32_t but)
+static uint64_t most_cached(const struct lab *lab, const struct corpus_prompt *prompt,
+                            const struct lab_engine *but)
 {
     uint64_t most = 0;
     for (uint32_t i = 0; i < lab->engine_count; i++) {
-        uint64_t tokens = i != but && lab->sums[i].up ? cached_at(&lab->engines[i], prompt) : 0;
-        most = tokens > most ? tokens : most;
+        for (uint32_t at = 0; lab->sums[i].up && at < lab_rank_count(&lab->engines[i]); at++) {
+            const struct lab_engine *rank = lab_rank_at(&lab->engines[i], at);
+            uint64_t tokens = rank != but ? cached_at(rank, prompt) : 0;
+            most = tokens > most ? tokens : most;
+        }
     }
     return most;
 }
@@ -63,7 +67,7 @@ void causes_on_arrival(struct lab *lab, struct flight *flight)
     if (!lab->options->judges_causes) {
         return;
     }
-    flight->whereabouts = (struct lab_whereabouts){.on_arrival = most_cached(lab, prompt, LAB_NONE),
+    flight->whereabouts = (struct lab_whereabouts){.on_arrival = most_cached(lab, prompt, NULL),
                                                    .ever = ever_computed(lab, prompt)};
     if (prompt->previous != NULL) {
         uint64_t tokens = (uint64_t)prompt->previous->full_count * LAB_BLOCK_TOKENS;
@@ -75,9 +79,12 @@ void causes_on_submit(struct lab *lab, struct flight *flight)
 {
     const struct corpus_prompt *prompt = flight->job.prompt;
     if (lab->options->judges_causes) {
-        flight->whereabouts.elsewhere = most_cached(lab, prompt, flight->engine);
+        uint32_t named = flight->job.named_rank;
+        const struct lab_engine *rank =
+            lab_rank_at(&lab->engines[flight->engine], named > 0 ? named - 1 : 0);
+        flight->whereabouts.elsewhere = most_cached(lab, prompt, rank);
         if (flight->turn.is_stray) {
-            flight->whereabouts.stray = cached_at(&lab->engines[flight->engine], prompt);
+            flight->whereabouts.stray = cached_at(rank, prompt);
         }
     }
 }

@@ -31,6 +31,7 @@ void lab_options_init(struct lab_options *options)
                   .session_spread_s = 600},
         .routers = 8,
         .engines = 16,
+        .rank_routing = gv_config_routes_to_ranks(&config),
         .engine = {.step_us = 12000,
                    .per_running_us = 100,
                    .prefill_us_per_token = 1e6 / 8000,

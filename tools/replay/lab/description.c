@@ -50,12 +50,14 @@ static void describe_hardships(const struct lab_options *options, const char *in
     profile_names(options->profile.members, names);
     const struct gpus *gpus = options->engine.gpus;
     bool has_profile = names[0] != '\0';
-    (void)snprintf(line, sizeof line, "%s%s%s%s%s%s%s%s%s%s", gpus != NULL ? " --engine " : "",
+    (void)snprintf(line, sizeof line, "%s%s%s%s%s%s%s%s%s%s%s%s", gpus != NULL ? " --engine " : "",
                    gpus != NULL ? gpus->name : "", has_profile ? " --profile " : "", names,
                    has_profile && options->knowledge == LAB_ANSWERS ? " --knowledge answers" : "",
                    options->pairs.dispatch == LAB_CONCURRENT ? " --dispatch concurrent" : "",
                    options->has_pulls ? " --pulls" : "", options->has_raw_prompts ? " --raw" : "",
-                   pacings[agents->pacing],
+                   pacings[agents->pacing], options->has_free_ranks ? " --no-lockstep" : "",
+                   options->profile.rank_count > 0 && !options->rank_routing ? " --rank-routing off"
+                                                                             : "",
                    options->knowledge == LAB_COUNTERS ? " --knowledge counters" : "");
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         size_t len = strlen(line);

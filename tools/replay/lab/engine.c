@@ -3,15 +3,11 @@
 
 #define DIRECT_OUTPUT_TOKENS 200
 
-static struct lab_engine *rank_at(const struct lab_engine *engine, uint32_t i)
-{
-    return i == 0 ? engine->whole : &engine->others[i - 1];
-}
-
 void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
                      struct sched_limits limits)
 {
     *engine = (struct lab_engine){.whole = engine};
+    gv_list_init(&engine->receiver.waiting);
     lab_cache_init(&engine->cache, corpus);
     lab_cache_init(&engine->host, corpus);
     sched_init(&engine->sched, limits, &lab_cache_ops, &engine->cache);
@@ -25,7 +21,9 @@ static void add_ranks(struct lab_engine *engine, uint32_t count)
     GV_ASSERT(engine->others != NULL); /* a few kilobytes of a tool */
     for (struct lab_engine *rank = engine->others; rank < engine->others + count - 1; rank++) {
         lab_engine_init(rank, engine->cache.corpus, engine->sched.limits);
-        sched_join(&engine->sched, &rank->sched);
+        if (!engine->has_free_ranks) {
+            sched_join(&engine->sched, &rank->sched);
+        }
         rank->whole = engine;
     }
 }
@@ -38,7 +36,8 @@ void lab_engine_set_profile(struct lab_engine *engine, const struct profile *pro
         add_ranks(engine, profile->rank_count);
     }
     for (uint32_t i = 0; i < lab_rank_count(engine) && profile->evicts_at_random; i++) {
-        rank_at(engine, i)->cache.victims = rank_at(engine, i)->host.victims = &engine->prng;
+        lab_rank_at(engine, i)->cache.victims = lab_rank_at(engine, i)->host.victims =
+            &engine->prng;
     }
     engine->direct_prompt = (struct corpus_prompt){.tokens = profile->direct_tokens,
                                                    .output_tokens = DIRECT_OUTPUT_TOKENS};
@@ -49,9 +48,9 @@ void lab_engine_deinit(struct lab_engine *engine)
 {
     lab_engine_remove(engine, &engine->direct_job, engine->sched.first->plan_at_us);
     for (uint32_t i = 0; i < lab_rank_count(engine); i++) {
-        sched_deinit(&rank_at(engine, i)->sched);
-        lab_cache_deinit(&rank_at(engine, i)->host);
-        lab_cache_deinit(&rank_at(engine, i)->cache);
+        sched_deinit(&lab_rank_at(engine, i)->sched);
+        lab_cache_deinit(&lab_rank_at(engine, i)->host);
+        lab_cache_deinit(&lab_rank_at(engine, i)->cache);
     }
     gv_mem_free(GV_MEM_GENERAL, engine->others);
 }
@@ -73,12 +72,14 @@ struct sched *lab_engine_sched_for(struct lab_engine *engine, struct lab_job *jo
     if (engine->others == NULL) {
         return &engine->sched;
     }
-    if (job->rank == NULL) {
+    if (job->named_rank > 0) {
+        job->rank = lab_rank_at(engine, job->named_rank - 1);
+    } else if (job->rank == NULL) {
         uint32_t scores[PROFILE_RANKS_MAX], count = lab_rank_count(engine);
         for (uint32_t i = 0; i < count; i++) {
-            scores[i] = sched_balance_score(&rank_at(engine, i)->sched, now_us);
+            scores[i] = sched_balance_score(&lab_rank_at(engine, i)->sched, now_us);
         }
-        job->rank = rank_at(engine, profile_choose_rank(scores, count, &engine->rank_turn));
+        job->rank = lab_rank_at(engine, profile_choose_rank(scores, count, &engine->rank_turn));
     }
     return &job->rank->sched;
 }
@@ -109,12 +110,18 @@ void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t 
     lab_engine_enqueue(engine, job, now_us);
 }
 
+/* The first rank steps for all that have joined it. */
+static uint32_t stepper_count(const struct lab_engine *engine)
+{
+    return engine->has_free_ranks ? lab_rank_count(engine) : 1;
+}
+
 /* The rank whose next event is the earliest. */
 static struct sched *next_rank(const struct lab_engine *engine)
 {
     struct sched *next = &engine->whole->sched;
     for (uint32_t i = 1; i < lab_rank_count(engine); i++) {
-        struct sched *rank = &rank_at(engine, i)->sched;
+        struct sched *rank = &lab_rank_at(engine, i)->sched;
         next = sched_due(rank) < sched_due(next) ? rank : next;
     }
     return next;
@@ -129,7 +136,9 @@ enum sched_event lab_engine_step(struct lab_engine *engine, uint64_t now_us, str
                                  uint64_t *at_us)
 {
     struct sched_request *work;
-    sched_advance(&engine->sched, now_us);
+    for (uint32_t i = 0; i < stepper_count(engine); i++) {
+        sched_advance(&lab_rank_at(engine, i)->sched, now_us);
+    }
     enum sched_event event = sched_take_event(next_rank(engine), now_us, &work);
     while (event != SCHED_NOTHING && work == &engine->direct_job.work) {
         if (event == SCHED_END) {
@@ -146,7 +155,9 @@ enum sched_event lab_engine_step(struct lab_engine *engine, uint64_t now_us, str
 
 void lab_engine_stall(struct lab_engine *engine, uint64_t now_us, uint64_t until_us)
 {
-    sched_stall(&engine->sched, now_us, until_us);
+    for (uint32_t i = 0; i < stepper_count(engine); i++) {
+        sched_stall(&lab_rank_at(engine, i)->sched, now_us, until_us);
+    }
 }
 
 void lab_engine_remove(struct lab_engine *engine, struct lab_job *job, uint64_t now_us)
@@ -157,19 +168,20 @@ void lab_engine_remove(struct lab_engine *engine, struct lab_job *job, uint64_t 
 void lab_engine_flush(struct lab_engine *engine)
 {
     for (uint32_t i = 0; i < lab_rank_count(engine); i++) {
-        sched_flush(&rank_at(engine, i)->sched);
-        lab_cache_trim(&rank_at(engine, i)->host, 0);
-    }
-    if (engine->cache.watcher.on_clear != NULL) {
-        engine->cache.watcher.on_clear(engine->cache.watcher.owner);
+        struct lab_engine *rank = lab_rank_at(engine, i);
+        sched_flush(&rank->sched);
+        lab_cache_trim(&rank->host, 0);
+        if (rank->cache.watcher.on_clear != NULL) {
+            rank->cache.watcher.on_clear(rank->cache.watcher.owner);
+        }
     }
 }
 
 void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prompt)
 {
     for (uint32_t i = 0; i < lab_rank_count(engine); i++) {
-        lab_cache_lose(&rank_at(engine, i)->cache, prompt, 0);
-        lab_cache_lose(&rank_at(engine, i)->host, prompt, 0);
+        lab_cache_lose(&lab_rank_at(engine, i)->cache, prompt, 0);
+        lab_cache_lose(&lab_rank_at(engine, i)->host, prompt, 0);
     }
     if (engine->store != NULL) {
         lab_cache_lose(&engine->store->cache, prompt, engine->zone);
@@ -179,30 +191,21 @@ void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prom
 void lab_engine_limit_cache(struct lab_engine *engine, uint64_t tokens)
 {
     for (uint32_t i = 0; i < lab_rank_count(engine); i++) {
-        rank_at(engine, i)->sched.limits.cache_tokens = tokens / lab_rank_count(engine);
+        lab_rank_at(engine, i)->sched.limits.cache_tokens = tokens / lab_rank_count(engine);
     }
 }
 
-struct lab_lookups lab_engine_lookups(struct lab_engine *engine)
+struct lab_lookups lab_rank_lookups(struct lab_engine *rank)
 {
-    for (uint32_t i = 0; i < lab_rank_count(engine); i++) {
-        const struct sched *rank = &rank_at(engine, i)->sched;
-        for (uint32_t at = 0; at < rank->running_count; at++) {
-            lab_engine_count_lookup(engine, rank->running[at]);
-        }
+    for (uint32_t at = 0; at < rank->sched.running_count; at++) {
+        lab_engine_count_lookup(rank, rank->sched.running[at]);
     }
-    return engine->lookups;
+    return rank->lookups;
 }
 
-struct sched_load lab_engine_sum_load(struct lab_engine *engine, uint64_t now_us)
+struct sched_load lab_rank_load(const struct lab_engine *rank, uint64_t now_us)
 {
-    struct sched_load sum = {.running = 0};
-    for (uint32_t i = 0; i < lab_rank_count(engine); i++) {
-        const struct sched *rank = &rank_at(engine, i)->sched;
-        struct sched_load load = sched_load(rank, now_us);
-        sum.running += load.running;
-        sum.waiting += load.waiting + rank->reserved_count;
-        sum.used_tokens += load.used_tokens;
-    }
-    return sum;
+    struct sched_load load = sched_load(&rank->sched, now_us);
+    load.waiting += rank->sched.reserved_count;
+    return load;
 }

@@ -14,7 +14,7 @@
  * computed.
  *
  * An engine with data-parallel ranks is its own first rank. Each has a share of the memory and of
- * the host tier, and the engine chooses one for each job.
+ * the host tier. The engine chooses one for each job that names none.
  *
  * Pure: the time comes in. The owner asks lab_engine_due() and calls lab_engine_step() then. One
  * thread.
@@ -39,6 +39,7 @@ struct lab_job {
     uint32_t checkpoints[3]; /* depths in blocks at which it has yet to leave one; 0: none */
     uint32_t adapter;        /* as in struct sched_request */
     uint32_t zone;           /* of the store whose blocks it holds */
+    uint32_t named_rank;     /* counted from 1; 0: the engine chooses. The owner may set it */
     struct lab_engine *rank; /* NULL: none is chosen yet */
     bool is_counted;         /* in the engine's lookups */
 };
@@ -83,16 +84,24 @@ struct lab_store {
     bool has_failed;
 };
 
+/* The requests whose KV caches a decode engine or one of its ranks receives; see pairs.h. */
+struct lab_receiver {
+    struct gv_list waiting;
+    uint32_t waiting_count;
+    uint64_t busy_until_us; /* with transfers */
+};
+
 struct lab_engine {
     struct lab_engine *whole;     /* the first rank, whose settings hold for all */
     struct lab_engine *others;    /* owned: the other ranks; NULL: there are none */
     const struct lab_store *link; /* borrowed: has the speed and the failure of pulls */
     struct lab_store *store;      /* borrowed, and set by the owner; NULL: there is none */
     struct lab_cache cache;
-    struct lab_cache host;  /* has copies of what the device has computed */
-    uint64_t host_tokens;   /* its size, which the owner may set; 0: there is none */
-    bool is_cacheless;      /* it shares and keeps no prefix; the owner may set this */
-    bool has_loaded;        /* a prefix from the host */
+    struct lab_cache host; /* has copies of what the device has computed */
+    uint64_t host_tokens;  /* its size, which the owner may set; 0: there is none */
+    bool is_cacheless;     /* it shares and keeps no prefix; the owner may set this */
+    bool has_free_ranks; /* they do not step together; the owner may set this before the profile */
+    bool has_loaded;     /* a prefix from the host */
     struct profile profile; /* see lab_engine_set_profile() */
     uint32_t zone;          /* it finds only what engines of this zone have stored */
     uint32_t rank_turn;     /* for profile_choose_rank() */
@@ -101,12 +110,19 @@ struct lab_engine {
     struct corpus_prompt direct_prompt; /* of the client that bypasses the routers */
     struct lab_job direct_job;
     struct sched sched;
-    struct lab_lookups lookups; /* read them with lab_engine_lookups() */
+    struct lab_receiver receiver;
+    struct lab_lookups lookups; /* of this rank; read them with lab_rank_lookups() */
 };
 
 static inline uint32_t lab_rank_count(const struct lab_engine *engine)
 {
     return engine->others != NULL ? engine->profile.rank_count : 1;
+}
+
+/** Rank `i` of an engine. One without ranks is its own rank 0. */
+static inline struct lab_engine *lab_rank_at(const struct lab_engine *engine, uint32_t i)
+{
+    return i == 0 ? engine->whole : &engine->others[i - 1];
 }
 
 /** The engine's own block, here called a page, is a whole number of the corpus's blocks. */
@@ -170,11 +186,11 @@ void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prom
 /** Let the prefix cache use so many tokens of the memory. */
 void lab_engine_limit_cache(struct lab_engine *engine, uint64_t tokens);
 
-/** These two are sums over the ranks. Jobs that await a KV cache count as waiting. */
-struct lab_lookups lab_engine_lookups(struct lab_engine *engine);
-struct sched_load lab_engine_sum_load(struct lab_engine *engine, uint64_t now_us);
+/** Of one rank. Jobs that await a KV cache count as waiting. */
+struct lab_lookups lab_rank_lookups(struct lab_engine *rank);
+struct sched_load lab_rank_load(const struct lab_engine *rank, uint64_t now_us);
 
-/** Tokens of `prompt` that are in the cache now. */
+/** Tokens of `prompt` that are in the cache of this engine or rank now. */
 uint64_t lab_engine_cached(const struct lab_engine *engine, const struct corpus_prompt *prompt);
 
 #endif

@@ -104,6 +104,13 @@ static const struct lab_engine *find_peer(struct lab *lab, const struct flight *
     return was_connected ? &lab->engines[peer] : NULL;
 }
 
+static uint32_t named_rank(const struct lab *lab, const struct flight *flight, bool is_prefill)
+{
+    return lab->ops->named_rank != NULL
+               ? lab->ops->named_rank(lab->state, flight->job.number, is_prefill)
+               : 0;
+}
+
 /* The router has chosen flight->engine, or found none. */
 static void submit(struct lab *lab, struct flight *flight)
 {
@@ -124,6 +131,8 @@ static void submit(struct lab *lab, struct flight *flight)
     flight->sent_us = lab->now_us;
     tally_running(lab, flight->engine, 1);
     struct lab_engine *engine = &lab->engines[flight->engine];
+    flight->job.named_rank = named_rank(lab, flight, false);
+    flight->pair.named_rank = named_rank(lab, flight, true);
     causes_on_submit(lab, flight);
     flight->pair.engine = lab->options->pairs.prefill_engines > 0
                               ? lab->ops->prefill_engine(lab->state, flight->job.number)
@@ -218,7 +227,9 @@ static struct lab_progress progress_of(const struct lab *lab, const struct fligh
 {
     const struct sched_request *work = &flight->job.work;
     uint64_t now_us = lab->now_us;
-    uint32_t made = sched_made(&lab->engines[flight->engine].sched, work, now_us);
+    uint32_t made = sched_made(flight->job.rank != NULL ? &flight->job.rank->sched
+                                                        : &lab->engines[flight->engine].sched,
+                               work, now_us);
     return (struct lab_progress){.prompt = flight->job.prompt,
                                  .number = flight->job.number,
                                  .router = flight->router,

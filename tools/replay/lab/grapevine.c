@@ -1,7 +1,6 @@
 /*
- * grapevine.c - creates our routers, and starts and stops them and their engines. See routers.h.
+ * grapevine.c - creates our routers, and starts and stops them. See routers.h.
  */
-#include "grapevine/routing/estimation/batch_limit.h"
 #include "routers.h"
 
 #define SETTLE_MS 3000 /* for the routers to find each other, before the trace begins */
@@ -16,66 +15,6 @@ void routers_publish(void *owner, const struct gv_operation *operation)
     if (!context->options->no_prefix_sync && context->contender->routers > 1) {
         world_publish_operation(router->grapevine->world, router->number, operation);
     }
-}
-
-static void read_statement(struct router_node *router, uint32_t engine)
-{
-    struct lab_statement stated = lab_statement_of(&router->grapevine->context, engine);
-    struct gv_cache_told told = {.host_tokens = stated.host_tokens,
-                                 .farthest = stated.has_host ? GV_TIER_HOST : GV_TIER_DEVICE,
-                                 .has_store = stated.has_store,
-                                 .block_tokens = stated.block_tokens,
-                                 .rank_count = stated.rank_count,
-                                 .has_full_attention = stated.has_full_attention};
-    if (stated.has_store && stated.host_tokens > 0) {
-        told.farthest = GV_TIER_DISK;
-    }
-    told.peer_port = router->grapevine->context.options->has_pulls ? 1 : 0;
-    gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
-    gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_ENGINE, stated.slots);
-    gv_batch_limit_set_prior(router->placement.load, engine, GV_SOURCE_OPERATOR,
-                             router->grapevine->context.options->demand.engine_requests);
-    const struct lab_options *options = router->grapevine->context.options;
-    const struct gv_residency_setup setup = {.model_count = lab_model_count(&options->agents) +
-                                                            options->agents.idle_adapters,
-                                             .slots = options->engine.adapter_slots};
-    if (setup.slots > 0) {
-        gv_residency_set_up(router->placement.load, engine, &setup);
-    }
-}
-
-static void on_statement(void *state, uint32_t engine)
-{
-    struct grapevine *grapevine = state;
-    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
-        if (is_up(&grapevine->routers[i])) {
-            read_statement(&grapevine->routers[i], engine);
-        }
-    }
-}
-
-static bool put_engine(struct router_node *router, uint32_t engine)
-{
-    const struct lab_options *options = router->grapevine->context.options;
-    struct gv_worker worker;
-    gv_worker_blank(&worker);
-    worker.state = GV_WORKER_READY;
-    if (options->pairs.prefill_engines > 0) {
-        worker.pool = engine < options->pairs.prefill_engines ? GV_POOL_PREFILL : GV_POOL_DECODE;
-    }
-    worker.model_count = lab_model_count(&options->agents);
-    worker.models = router->grapevine->models;
-    worker.capacity_tokens = router->grapevine->told_tokens[engine];
-    (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
-                             sizeof worker.url);
-    if (options->store_label != NULL) {
-        bool is_off = strcmp(options->store_label, "off") == 0;
-        (void)snprintf(worker.labels, sizeof worker.labels, "{\"kv_store\":\"%s%.0u\"}",
-                       options->store_label,
-                       is_off ? 0 : router->grapevine->context.engines[engine].zone);
-    }
-    read_statement(router, engine);
-    return gv_registry_put(router->placement.registry, &worker) == GV_OK;
 }
 
 /* Create what a running node has besides the mesh. Engines get the same index in all routers. */
@@ -103,7 +42,7 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
     policy.assignment = context->contender->assignment;
     policy.report_stale_ms = options->poll_ms * GV_LOAD_STALE_INTERVALS;
     router->received =
-        gv_mem_new(GV_MEM_GENERAL, worker_count_of(context) * sizeof *router->received);
+        gv_mem_new(GV_MEM_GENERAL, index_count_of(grapevine) * sizeof *router->received);
     if (router->received == NULL || gv_registry_new(&placement->registry) != GV_OK ||
         gv_load_new(&placement->load) != GV_OK || gv_queues_new(&router->queues) != GV_OK ||
         gv_breakers_new(options->breakers, &placement->breakers) != GV_OK ||
@@ -114,16 +53,10 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
         return false;
     }
     router->policies[GV_POOL_REGULAR] = router->policies[GV_POOL_PREFILL] = router->policy;
+    /* A policy that ignores prompts leaves the choice of a rank to the engine. */
+    grapevine->rank_count = gv_policy_uses_prefix(router->policy) ? grapevine->rank_count : 0;
     grapevine->world->nodes[number].queues = router->queues;
-    for (uint32_t i = 0; i < context->engine_count; i++) {
-        uint32_t index;
-        if (gv_registry_index(placement->registry, gv_slice_text(world_worker_url(i)), &index) !=
-                GV_OK ||
-            index != i || (grapevine->engine_up[i] && !put_engine(router, i))) {
-            return false;
-        }
-    }
-    if (options->overflow.after_ms > 0 && !routers_add_provider(router)) {
+    if (!routers_add_engines(router)) {
         return false;
     }
     struct gv_estimator_options estimator = {.registry = placement->registry,
@@ -153,8 +86,7 @@ static void close_router(struct router_node *router)
     if (is_up(router)) {
         router->grapevine->world->nodes[router->number].queues = NULL;
     }
-    for (uint32_t i = 0;
-         router->received != NULL && i < worker_count_of(&router->grapevine->context); i++) {
+    for (uint32_t i = 0; router->received != NULL && i < index_count_of(router->grapevine); i++) {
         for (uint32_t other = 0; other < LAB_ROUTERS_MAX; other++) {
             gv_mem_free(GV_MEM_REGISTRY, router->received[i].residencies[other]);
         }
@@ -170,34 +102,6 @@ static void close_router(struct router_node *router)
     gv_providers_free(router->providers);
     gv_mem_free(GV_MEM_GENERAL, router->received);
     *router = (struct router_node){.grapevine = NULL};
-}
-
-/* Add or remove an engine in all registries. The first router that is up publishes the removal. */
-void routers_set_engine(void *state, uint32_t engine, bool up)
-{
-    struct grapevine *grapevine = state;
-    bool told = false;
-    grapevine->engine_up[engine] = up;
-    grapevine->idle_until_us = 0;
-    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
-        struct router_node *router = &grapevine->routers[i];
-        if (!is_up(router)) {
-            continue;
-        }
-        if (up) {
-            GV_ASSERT(put_engine(router, engine));
-        } else {
-            GV_ASSERT(gv_registry_remove(router->placement.registry,
-                                         gv_slice_text(world_worker_url(engine))) == GV_OK);
-        }
-        if (!up && !told) {
-            struct gv_operation operation;
-            gv_tries_forget(router->placement.tries, "*", engine, GV_WATERMARK_REMOVED,
-                            world_now(grapevine->world, i).wall_ms, &operation);
-            routers_publish(router, &operation);
-            told = true;
-        }
-    }
 }
 
 static void drain_engine(void *state, uint32_t engine)
@@ -296,7 +200,10 @@ static void free_state(void *state)
         close_router(&grapevine->routers[i]);
     }
     for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
-        lab_listener_close(&grapevine->listeners[i], &grapevine->context.engines[i]);
+        for (uint32_t at = 0; at < target_count_of(grapevine); at++) {
+            lab_listener_close(&grapevine->listeners[target_index_of(grapevine, i, at)],
+                               lab_rank_at(&grapevine->context.engines[i], at));
+        }
     }
     gv_demand_free(grapevine->demand);
     queue_deinit(&grapevine->timers);
@@ -317,7 +224,7 @@ static struct world_options world_options(struct grapevine *grapevine)
     const struct lab_context *context = &grapevine->context;
     const struct lab_options *options = context->options;
     grapevine->workload = (struct world_workload){.owner = grapevine,
-                                                  .worker_count = worker_count_of(context),
+                                                  .worker_count = index_count_of(grapevine),
                                                   .limits = options->tries,
                                                   .load_changed = routers_on_load};
     if (!options->judges_causes && !options->has_pulls && !lab_statement_of(context, 0).has_store) {
@@ -349,6 +256,7 @@ void *lab_grapevine_new(const struct lab_context *context)
         return NULL;
     }
     grapevine->context = *context;
+    grapevine->rank_count = routers_count_ranks(context);
     grapevine->least_size_share = 1;
     name_models(grapevine);
     gv_fingerprint_secret_init(&grapevine->secret, (const uint8_t[32]){0});
@@ -376,7 +284,12 @@ void *lab_grapevine_new(const struct lab_context *context)
     }
     for (uint32_t i = 0; i < context->engine_count && context->options->knowledge == LAB_EVENTS;
          i++) {
-        lab_listener_open(&grapevine->listeners[i], &context->engines[i], i, &grapevine->wall_ms);
+        /* Where the engine chooses among its ranks, only the first one is followed. */
+        for (uint32_t at = 0; at < target_count_of(grapevine); at++) {
+            uint32_t index = target_index_of(grapevine, i, at);
+            lab_listener_open(&grapevine->listeners[index], lab_rank_at(&context->engines[i], at),
+                              index, &grapevine->wall_ms);
+        }
     }
     grapevine->wall_ms = world_now(grapevine->world, 0).wall_ms;
     grapevine->start_us = grapevine->world->now_us;
@@ -391,12 +304,13 @@ const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
                                                  .take_released = routers_take_released,
                                                  .drop_held = routers_drop_held,
                                                  .prefill_engine = routers_prefill_engine,
+                                                 .named_rank = routers_named_rank,
                                                  .on_prefilled = routers_on_prefilled,
                                                  .pull_source = routers_pull_source,
                                                  .on_first_token = routers_on_first_token,
                                                  .handle_end = routers_handle_end,
                                                  .on_engine_load = routers_on_engine_load,
-                                                 .on_statement = on_statement,
+                                                 .on_statement = routers_on_statement,
                                                  .advance = routers_advance,
                                                  .set_engine = routers_set_engine,
                                                  .drain_engine = drain_engine,

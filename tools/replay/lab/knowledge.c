@@ -83,11 +83,11 @@ void lab_truth_init(struct lab_truth *truth, const struct lab_context *context)
     }
 }
 
-void lab_truth_add(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt,
+void lab_truth_add(struct lab_truth *truth, uint32_t target, const struct corpus_prompt *prompt,
                    struct lab_pending *pending)
 {
     pending->prompt = prompt;
-    gv_list_add(&truth->pending[engine], &pending->link);
+    gv_list_add(&truth->pending[target], &pending->link);
 }
 
 static uint32_t common_blocks(const struct corpus *corpus, const struct corpus_prompt *a,
@@ -108,10 +108,11 @@ const uint32_t *lab_truth_find_held(void *owner, const struct gv_worker *const *
     struct lab_truth *truth = owner;
     const struct corpus_prompt *prompt = truth->prompt;
     for (uint32_t at = 0; at < count; at++) {
-        uint32_t engine = workers[at]->index;
-        uint32_t most =
-            (uint32_t)(lab_engine_cached(&truth->engines[engine], prompt) / LAB_BLOCK_TOKENS);
-        struct gv_list *head = &truth->pending[engine];
+        const struct gv_worker *target = workers[at];
+        const struct lab_engine *rank =
+            lab_rank_at(&truth->engines[gv_target_worker(target)], target->rank);
+        uint32_t most = (uint32_t)(lab_engine_cached(rank, prompt) / LAB_BLOCK_TOKENS);
+        struct gv_list *head = &truth->pending[target->index];
         for (struct gv_list *link = head->next; link != head; link = link->next) {
             uint32_t blocks = common_blocks(
                 truth->corpus, GV_CONTAINER(link, struct lab_pending, link)->prompt, prompt);

@@ -21,7 +21,7 @@ struct lab_listener {
     const uint64_t *wall_ms;        /* borrowed: the present time */
 };
 
-/** Follow the events of the engine with this number. `listener` must not move. */
+/** Follow the events of an engine or rank, whose index is `number`. `listener` must not move. */
 void lab_listener_open(struct lab_listener *listener, struct lab_engine *engine, uint32_t number,
                        const uint64_t *wall_ms);
 void lab_listener_close(struct lab_listener *listener, struct lab_engine *engine);
@@ -40,13 +40,13 @@ struct lab_truth {
     const struct corpus *corpus; /* borrowed, as the next two */
     const struct lab_engine *engines;
     const struct corpus_prompt *prompt;      /* that is being placed; the caller sets it */
-    struct gv_list pending[LAB_ENGINES_MAX]; /* of borrowed struct lab_pending */
+    struct gv_list pending[LAB_ENGINES_MAX]; /* by target; of borrowed struct lab_pending */
     uint32_t held[LAB_ENGINES_MAX];
 };
 
 /** `truth` must not move afterwards. */
 void lab_truth_init(struct lab_truth *truth, const struct lab_context *context);
-void lab_truth_add(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt,
+void lab_truth_add(struct lab_truth *truth, uint32_t target, const struct corpus_prompt *prompt,
                    struct lab_pending *pending);
 
 /** For a placement's query, whose owner is the truth: the leading blocks of the prompt that each

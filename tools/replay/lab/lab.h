@@ -25,6 +25,7 @@
 #include "grapevine/config/routing.h"
 #include "grapevine/routing/admission/queues.h"
 #include "sessions.h"
+#include "situations.h"
 
 #define LAB_ROUTERS_MAX    16
 #define LAB_FLEET_MAX      1000                /* engines at one time */
@@ -55,29 +56,6 @@
 #define LAB_AT_PROVIDER   (LAB_NONE - 3) /* instead of an engine: the provider serves it */
 #define LAB_OVERFLOWS     2              /* by session, and by request */
 #define LAB_MOVES_USUAL   2              /* of a session: to the provider, and back */
-
-/* X(NAME, "name", "what happens") */
-#define LAB_SITUATION_LIST(X)                                                                      \
-    X(CALM, "calm", "nothing")                                                                     \
-    X(WORKER_CHURN, "worker-churn",                                                                \
-      "a third of the engines is replaced by empty ones, one by one, in the middle third")         \
-    X(ROUTER_CHURN, "router-churn",                                                                \
-      "every other router is killed in the middle third, and back, knowing nothing, after 10 s")   \
-    X(PARTITION, "partition", "the routers are cut into halves for the middle third")              \
-    X(STALL, "stall", "half the engines stand still for 30 s, from the middle on")                 \
-    X(RESTART, "restart", "half the engines lose their caches in the middle, unnoticed")           \
-    X(FOREIGN, "foreign", "others use half of each cache in the middle third")                     \
-    X(SLOW, "slow", "half the engines compute at half speed")                                      \
-    X(FRESH_ROUTERS, "fresh-routers", "all routers restart, knowing nothing, after a third")       \
-    X(STORE_FAILS, "store-fails", "the shared store is down for the middle third")                 \
-    X(STORE_SLOWS, "store-slows", "the shared store is as slow as prefill for the middle third")
-
-enum lab_situation {
-#define LAB_SITUATION_ENUM(name, text, meaning) LAB_##name,
-    LAB_SITUATION_LIST(LAB_SITUATION_ENUM)
-#undef LAB_SITUATION_ENUM
-    LAB_SITUATION_COUNT
-};
 
 /* What routers know of the engines' caches; see knowledge.h. */
 enum lab_knowledge {
@@ -234,6 +212,8 @@ struct lab_options {
     uint32_t routers;
     uint32_t engines;
     uint32_t lockstep; /* with --dp-aware, so many engines in a row are the ranks of one; else 0 */
+    bool has_free_ranks;   /* they do not step together, as those of a dense model */
+    uint32_t rank_routing; /* 1: routers choose among the ranks of an engine; 0: it does */
     struct sched_limits engine;
     struct profile profile;
     uint64_t host_tokens;    /* of each engine's second tier; read it with lab_host_tokens() */
@@ -404,8 +384,9 @@ struct lab_progress {
     struct gv_attribution *attribution; /* at the end, if not NULL: for the router to fill in */
 };
 
-/* The load that an engine reports. */
+/* The load that an engine reports, or one of its ranks. */
 struct lab_engine_load {
+    const struct lab_engine_load *ranks; /* borrowed: those of which this is the sum */
     uint32_t engine;
     uint32_t running, waiting;
     uint32_t max_running; /* limit of running requests */
@@ -429,6 +410,9 @@ struct lab_router_ops {
     /** With pools, choose() returns the decode engine. This is the prefill engine of that request;
      * LAB_NONE: prefill is skipped. */
     uint32_t (*prefill_engine)(void *state, uint32_t number);
+    /** The rank that the request names at its prefill engine, or else at that of choose(). See
+     * lab_job.named_rank. NULL: engines always choose. */
+    uint32_t (*named_rank)(void *state, uint32_t number, bool is_prefill);
     /** That engine has responded. */
     void (*on_prefilled)(void *state, uint32_t number, uint64_t now_us);
     /** With pulls: the engine that the request names, or LAB_NONE. */
@@ -520,7 +504,10 @@ size_t lab_skip(struct trace *trace, size_t count);
 /** trace_loads.c. Read or generate options->trace. False: a message was printed. */
 bool lab_read_corpus(const struct lab_options *options, struct corpus *corpus);
 
-/** run.c. false: out of memory. */
+/** run.c. The engines of a run, with those that start later. */
+uint32_t lab_engine_count(const struct lab_options *options);
+
+/** The same file. false: out of memory. */
 bool lab_run(const struct lab_options *options, const struct corpus *corpus,
              const struct lab_contender *contender, struct lab_result *result);
 
@@ -542,6 +529,8 @@ void lab_profile_set_defaults(struct lab_options *options);
 /** Make each rank an engine of its own for the routers, as --dp-aware does. Bad flags end the
  * program. */
 void lab_split_ranks(struct lab_options *options);
+/** End the program if the flags ask more of engines with ranks than is simulated. */
+void lab_check_ranks(const struct lab_options *options);
 /** The size of each engine's host tier or external store; 0: it has none. */
 uint64_t lab_host_tokens(const struct lab_options *options);
 struct lab_statement lab_statement_of(const struct lab_context *context, uint32_t engine);

@@ -55,8 +55,10 @@ static void sample_share(struct lab *lab, uint32_t engine)
 void moves_on_turn(struct lab *lab, const struct flight *flight)
 {
     const struct corpus_prompt *prompt = flight->job.prompt;
-    uint32_t engine =
-        lab->engines[flight->engine].is_cacheless ? flight->pair.engine : flight->engine;
+    /* Each rank that routers name counts as an engine. */
+    uint32_t engine = lab->engines[flight->engine].is_cacheless
+                          ? flight->pair.engine + flight->pair.named_rank * LAB_ENGINES_MAX
+                          : flight->engine + flight->job.named_rank * LAB_ENGINES_MAX;
     struct gv_slice key = gv_slice_of(&prompt->session, sizeof prompt->session);
     struct visited *visited = gv_map_find(&lab->moves.sessions, key);
     if (lab->moves.round_turns > 0) {

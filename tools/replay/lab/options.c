@@ -227,6 +227,8 @@ static const struct flag flags[] = {
      .text = &profile_list},
     {"--dp-size N", "data-parallel ranks of the profile ranks, which share its memory evenly (2)",
      .u32 = &given.profile.rank_count, .min = 2, .max = PROFILE_RANKS_MAX},
+    {"--no-lockstep", "they step each by itself, as those of a dense model",
+     .on = &given.has_free_ranks},
     {"--block-tokens N", "hits are whole blocks of this size, rounded up to a multiple of 64 (64)",
      .u32 = &given.profile.block_tokens, .min = 1, .max = 32768},
     {"--cache-tokens N", "KV memory, for running requests and cached prefixes (524288)",
@@ -273,6 +275,8 @@ static const struct flag flags[] = {
      "NAME[:HOW][/off][@ROUTERS]: a policy; HOW is the blocks that prefix_hash hashes, or the "
      "assignment of manual; only prefix_cost has admission, unless it is /off (a usual choice)",
      .text = &contenders},
+    {"--rank-routing on|off", "as the product: routers choose among an engine's ranks (on)",
+     .u32 = &given.rank_routing, FLAG_NAMES("off", "on")},
     {"--dp-aware", "as the product: each rank is a worker", .on = &is_dp_aware},
     {"--situation S",
      "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow, fresh-routers, "
@@ -377,11 +381,6 @@ static void read_load(void)
         !has_intensity()) {
         flags_refuse("a search over a generated trace needs --rate, and an open loop");
     }
-    if (given.profile.rank_count > 0 && !is_dp_aware &&
-        (given.judges_causes || given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
-        flags_refuse("without --dp-aware, the profile ranks takes no --causes, or --knowledge "
-                     "events or truth");
-    }
     if (lab_host_tokens(&given) + given.store_tokens > 0 &&
         (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
         flags_refuse("a host tier needs --knowledge answers, counters or told");
@@ -402,6 +401,7 @@ static void read_load(void)
     if (is_dp_aware && given.profile.rank_count > 0) {
         lab_split_ranks(&given);
     }
+    lab_check_ranks(&given);
 }
 
 static const char *contenders_of_load(void)

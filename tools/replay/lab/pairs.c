@@ -27,12 +27,18 @@ static struct sched *decoder_of(struct lab *lab, struct flight *flight)
     return lab_engine_sched_for(&lab->engines[flight->engine], &flight->job, lab->now_us);
 }
 
+static struct lab_receiver *receiver_of(struct lab *lab, struct flight *flight)
+{
+    return &GV_CONTAINER(decoder_of(lab, flight), struct lab_engine, sched)->receiver;
+}
+
 static void begin_prefill(struct lab *lab, struct flight *flight)
 {
     struct pair *pair = &flight->pair;
     pair->stage = PAIR_PREFILLING;
     pair->prefill = (struct lab_job){
         .prompt = flight->job.prompt, .number = flight->job.number, .adapter = flight->job.adapter};
+    pair->prefill.named_rank = pair->named_rank;
     pair->prefill.peer = flight->job.peer;
     flight->job.peer = NULL;
     lab_job_begin(&pair->prefill);
@@ -43,7 +49,7 @@ static void begin_prefill(struct lab *lab, struct flight *flight)
 
 static void begin_transfer(struct lab *lab, struct flight *flight)
 {
-    struct pair_receiver *receiver = &lab->receivers[flight->engine];
+    struct lab_receiver *receiver = receiver_of(lab, flight);
     uint64_t tokens = flight->job.work.prompt_tokens - flight->job.work.held_tokens;
     uint64_t at_us = receiver->busy_until_us > lab->now_us ? receiver->busy_until_us : lab->now_us;
     at_us += (uint64_t)((double)tokens / lab->options->pairs.transfer_per_s * 1e6);
@@ -57,7 +63,7 @@ static void begin_transfer(struct lab *lab, struct flight *flight)
 
 static void await_room(struct lab *lab, struct flight *flight)
 {
-    struct pair_receiver *receiver = &lab->receivers[flight->engine];
+    struct lab_receiver *receiver = receiver_of(lab, flight);
     flight->pair.stage = PAIR_AWAITING_ROOM;
     gv_list_init(&flight->pair.link);
     gv_list_add(&receiver->waiting, &flight->pair.link);
@@ -65,9 +71,8 @@ static void await_room(struct lab *lab, struct flight *flight)
     pairs_offer_room(lab, flight->engine);
 }
 
-void pairs_offer_room(struct lab *lab, uint32_t engine)
+static void offer_room(struct lab *lab, uint32_t engine, struct lab_receiver *receiver)
 {
-    struct pair_receiver *receiver = &lab->receivers[engine];
     while (receiver->waiting_count > 0) {
         struct flight *flight =
             GV_CONTAINER(gv_list_first(&receiver->waiting), struct flight, pair.link);
@@ -80,6 +85,13 @@ void pairs_offer_room(struct lab *lab, uint32_t engine)
         gv_list_remove(&flight->pair.link);
         receiver->waiting_count -= 1;
         (is_sequential(lab) ? begin_transfer : begin_prefill)(lab, flight);
+    }
+}
+
+void pairs_offer_room(struct lab *lab, uint32_t engine)
+{
+    for (uint32_t i = 0; i < lab_rank_count(&lab->engines[engine]); i++) {
+        offer_room(lab, engine, &lab_rank_at(&lab->engines[engine], i)->receiver);
     }
 }
 
@@ -122,7 +134,7 @@ void pairs_withdraw(struct lab *lab, struct flight *flight)
         run_note_due(lab, pair->engine);
     } else if (pair->stage == PAIR_AWAITING_ROOM) {
         gv_list_remove(&pair->link);
-        lab->receivers[flight->engine].waiting_count -= 1;
+        receiver_of(lab, flight)->waiting_count -= 1;
     }
     if (pair->has_room) {
         sched_unreserve(decoder_of(lab, flight), &flight->job.work, lab->now_us);

@@ -6,7 +6,7 @@
  *
  * A decode engine sets a slot and memory aside before it receives a KV cache, in the order of
  * arrival. It receives one cache at a time, without what it has cached itself, and goes on decoding
- * meanwhile. With concurrent dispatch it caches nothing.
+ * meanwhile. With concurrent dispatch it caches nothing. Each rank does all that by itself.
  */
 #ifndef REPLAY_LAB_PAIRS_H
 #define REPLAY_LAB_PAIRS_H
@@ -23,18 +23,12 @@ enum pair_stage {
 /* The part of a flight that comes before its decoding. */
 struct pair {
     struct lab_job prefill;
-    struct gv_list link; /* in pair_receiver.waiting, while AWAITING_ROOM */
+    struct gv_list link; /* in lab_receiver.waiting, while AWAITING_ROOM */
     enum pair_stage stage;
-    uint32_t engine; /* that prefills */
+    uint32_t engine;     /* that prefills */
+    uint32_t named_rank; /* there, as in struct lab_job */
     uint64_t transferred_at_us;
     bool has_room;
-};
-
-/* Of a decode engine. */
-struct pair_receiver {
-    struct gv_list waiting;
-    uint32_t waiting_count;
-    uint64_t busy_until_us; /* with transfers */
 };
 
 struct lab;

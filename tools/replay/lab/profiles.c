@@ -31,6 +31,20 @@ void lab_split_ranks(struct lab_options *options)
     options->host_tokens /= count;
 }
 
+void lab_check_ranks(const struct lab_options *options)
+{
+    uint32_t count = options->profile.rank_count;
+    if (count > 0 && !options->rank_routing &&
+        (options->judges_causes || options->knowledge == LAB_TRUTH)) {
+        flags_refuse("with --rank-routing off, ranks take no --causes or --knowledge truth");
+    }
+    /* Engines, their ranks and a provider have an index each. */
+    if (count > 0 && options->rank_routing &&
+        lab_engine_count(options) * (1 + count) >= LAB_ENGINES_MAX) {
+        flags_refuse("engines and their ranks must be fewer than %d in all", LAB_ENGINES_MAX);
+    }
+}
+
 uint64_t lab_host_tokens(const struct lab_options *options)
 {
     return options->host_tokens > 0 ? options->host_tokens

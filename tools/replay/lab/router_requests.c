@@ -6,9 +6,10 @@
 #include "grapevine/routing/sessions/sessions.h"
 #include "routers.h"
 
-static void mark_load_changed(struct router_node *router, uint32_t engine)
+static void mark_load_changed(struct router_node *router, const struct gv_reservation *reservation)
 {
-    router->changed[engine] = true;
+    router->changed[reservation->decision.worker] = true;
+    router->changed[gv_reservation_worker(reservation)] = true;
     router->any_changed = true;
     router->grapevine->idle_until_us = 0;
 }
@@ -130,11 +131,11 @@ static void record_legs(const struct attempt *attempt)
     gv_provenance_trace(placement, &plan, &past, &routed->reservation);
     for (uint32_t leg = 0; leg < plan.leg_count; leg++) {
         struct gv_reservation *reservation = reservation_of(routed, leg);
-        uint32_t engine = reservation->decision.worker;
+        uint32_t engine = gv_reservation_worker(reservation);
         plan.records = plan.records && (leg == 0 || !is_sequential(routed));
         gv_placement_record(placement, &plan, gv_registry_find_index(attempt->view, engine),
                             attempt->query.routing_key, reservation);
-        mark_load_changed(attempt->router, engine);
+        mark_load_changed(attempt->router, reservation);
     }
 }
 
@@ -158,6 +159,7 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
                                        .queue_status = queue_status,
                                        .excluded = &request->avoid,
                                        .excluded_count = request->avoid != LAB_NONE,
+                                       .ranks = {.api = RANK_API},
                                        .public_api = PUBLIC_API,
                                        .owner = &grapevine->truth};
     if (grapevine->context.options->knowledge == LAB_TRUTH && routed->plan.legs[0].count > 0) {
@@ -186,11 +188,11 @@ uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_statu
         (void)gv_placement_finish(placement, &routed->decode, GV_BREAKER_NEUTRAL, query.now_ms);
         return result == GV_PICK_HELD ? LAB_HELD : LAB_NONE;
     }
-    uint32_t engine = reservation_of(routed, routed->plan.leg_count - 1)->decision.worker;
+    const struct gv_reservation *last = reservation_of(routed, routed->plan.leg_count - 1);
     if (routed->plan.provider == NULL) {
-        lab_truth_add(&grapevine->truth, engine, prompt, &routed->pending);
+        lab_truth_add(&grapevine->truth, last->decision.worker, prompt, &routed->pending);
     }
-    return engine;
+    return gv_reservation_worker(last);
 }
 
 /* Both legs have the same fingerprints here, so the session that the first has found stands. */
@@ -224,7 +226,15 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
 uint32_t routers_prefill_engine(void *state, uint32_t number)
 {
     const struct routed *routed = routed_of(state, number);
-    return routed->plan.leg_count == 2 ? routed->reservation.decision.worker : LAB_NONE;
+    return routed->plan.leg_count == 2 ? gv_reservation_worker(&routed->reservation) : LAB_NONE;
+}
+
+uint32_t routers_named_rank(void *state, uint32_t number, bool is_prefill)
+{
+    struct routed *routed = routed_of(state, number);
+    const struct gv_reservation *reservation =
+        reservation_of(routed, is_prefill ? 0 : routed->plan.leg_count - 1);
+    return reservation->has_rank ? reservation->rank + 1 : 0;
 }
 
 /* Harmless when repeated. */
@@ -235,7 +245,7 @@ static void end_prefill(struct routed *routed, bool is_computed, enum gv_breaker
     if (routed->reservation.has_load) {
         gv_placement_settle(&router->placement, &routed->plan, &routed->reservation, is_computed);
         (void)gv_placement_finish(&router->placement, &routed->reservation, outcome, ms_of(now_us));
-        mark_load_changed(router, routed->reservation.decision.worker);
+        mark_load_changed(router, &routed->reservation);
     }
 }
 
@@ -248,12 +258,12 @@ void routers_on_prefilled(void *state, uint32_t number, uint64_t now_us)
     gv_placement_first_output(placement, &routed->reservation);
     end_prefill(routed, true, GV_BREAKER_GOOD, now_us);
     if (is_sequential(routed)) {
-        uint32_t engine = routed->decode.decision.worker;
+        uint32_t engine = gv_reservation_worker(&routed->decode);
         const struct gv_registry_view *view = gv_registry_acquire(placement->registry);
         gv_placement_record(placement, &routed->plan, gv_registry_find_index(view, engine),
                             gv_slice_of(NULL, 0), &routed->decode);
         gv_registry_release(placement->registry, view);
-        mark_load_changed(router, engine);
+        mark_load_changed(router, &routed->decode);
     }
 }
 
@@ -273,10 +283,10 @@ void routers_on_first_token(void *state, const struct lab_progress *answer)
     if (!routed->plan.stream) {
         return;
     }
-    gv_placement_first_output(&router->placement,
-                              reservation_of(routed, routed->plan.leg_count - 1));
+    struct gv_reservation *reservation = reservation_of(routed, routed->plan.leg_count - 1);
+    gv_placement_first_output(&router->placement, reservation);
     if (answer->bytes > 0) {
-        mark_load_changed(router, answer->engine);
+        mark_load_changed(router, reservation);
     }
 }
 
@@ -328,7 +338,7 @@ void routers_handle_end(void *state, const struct lab_progress *end)
     gv_placement_settle(&router->placement, &routed->plan, reservation, is_computed);
     (void)gv_placement_finish(&router->placement, reservation, is_whole ? GV_BREAKER_GOOD : cut,
                               ms_of(end->now_us));
-    mark_load_changed(router, end->engine);
+    mark_load_changed(router, reservation);
     if (routed->plan.provider != NULL) {
         gv_queues_leave(router->queues, &routed->diverted,
                         world_now(grapevine->world, end->router).wall_ms);

@@ -61,14 +61,11 @@ static struct router_node *watcher_of(struct grapevine *grapevine, uint32_t engi
 }
 
 /* Requests that the polling router does not know of are foreign load. */
-void routers_on_engine_load(void *state, const struct lab_engine_load *polled)
+static void hear(const struct router_node *watcher, uint32_t index,
+                 const struct lab_engine_load *polled)
 {
-    struct grapevine *grapevine = state;
-    const struct router_node *watcher = watcher_of(grapevine, polled->engine);
-    if (watcher == NULL) {
-        return;
-    }
-    struct gv_load load = gv_load_get(watcher->placement.load, polled->engine);
+    const struct grapevine *grapevine = watcher->grapevine;
+    struct gv_load load = gv_load_get(watcher->placement.load, index);
     uint32_t ours = load.own_count + load.remote_count;
     uint32_t all = polled->running + polled->waiting;
     struct gv_load_report report = {
@@ -87,9 +84,21 @@ void routers_on_engine_load(void *state, const struct lab_engine_load *polled)
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
         const struct router_node *router = &grapevine->routers[i];
         if (is_up(router)) {
-            gv_load_hear(router->placement.load, polled->engine,
-                         router == watcher ? &own : &report);
+            gv_load_hear(router->placement.load, index, router == watcher ? &own : &report);
         }
+    }
+}
+
+void routers_on_engine_load(void *state, const struct lab_engine_load *polled)
+{
+    struct grapevine *grapevine = state;
+    const struct router_node *watcher = watcher_of(grapevine, polled->engine);
+    if (watcher == NULL) {
+        return;
+    }
+    hear(watcher, polled->engine, polled);
+    for (uint32_t rank = 0; rank < grapevine->rank_count; rank++) {
+        hear(watcher, rank_index_of(grapevine, polled->engine, rank), &polled->ranks[rank]);
     }
 }
 
@@ -103,7 +112,7 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
     bool has_news = false;
     router->any_changed = false;
     uint64_t wall_ms = world_now(grapevine->world, number).wall_ms;
-    for (uint32_t i = 0; i < worker_count_of(&grapevine->context); i++) {
+    for (uint32_t i = 0; i < index_count_of(grapevine); i++) {
         struct gv_swap_record *swap = &router->swaps[i];
         bool has_changed = gv_swap_review(&swapper, i, wall_ms, swap) || router->changed[i];
         if (!has_changed || !is_heard) {
@@ -163,7 +172,8 @@ static void sweep(struct router_node *router, uint64_t wall_ms)
     }
 }
 
-static void follow_events(struct grapevine *grapevine, uint32_t engine, uint64_t now_ms)
+static void follow_events(struct grapevine *grapevine, uint32_t engine, uint32_t target,
+                          uint64_t now_ms)
 {
     struct router_node *watcher = watcher_of(grapevine, engine);
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
@@ -173,47 +183,47 @@ static void follow_events(struct grapevine *grapevine, uint32_t engine, uint64_t
                                                     .publish = routers_publish,
                                                     .owner = router};
         if (router == watcher) {
-            lab_listener_conclude(&grapevine->listeners[engine], &node, now_ms);
+            lab_listener_conclude(&grapevine->listeners[target], &node, now_ms);
         } else if (is_up(router)) {
-            gv_engine_cache_set_events(gv_load_cache(node.load, engine),
+            gv_engine_cache_set_events(gv_load_cache(node.load, target),
                                        &(struct gv_cache_events){.state = GV_EVENTS_NONE});
         }
     }
 }
 
-/* Give each router the sums of what the others have measured of an engine. */
-static void share_measurements(struct grapevine *grapevine, uint32_t engine)
+/* Give each router the sums of what the others have measured of a target. */
+static void share_measurements(struct grapevine *grapevine, uint32_t target)
 {
     uint32_t count = grapevine->context.contender->routers;
     for (uint32_t i = 0; i < count; i++) {
-        grapevine->routers[i].remote[engine] = (struct gv_load_prompts){.bytes = 0};
+        grapevine->routers[i].remote[target] = (struct gv_load_prompts){.bytes = 0};
     }
     for (uint32_t i = 0; i < count; i++) {
         const struct router_node *router = &grapevine->routers[i];
         if (!is_up(router)) {
             continue;
         }
-        struct gv_load_prompts own = gv_load_own_prompts(router->placement.load, engine);
+        struct gv_load_prompts own = gv_load_own_prompts(router->placement.load, target);
         for (uint32_t other = 0; other < count; other++) {
             if (other != i) {
-                gv_load_prompts_add(&grapevine->routers[other].remote[engine], &own, 1);
+                gv_load_prompts_add(&grapevine->routers[other].remote[target], &own, 1);
             }
         }
     }
 }
 
-static void watch_estimates(struct grapevine *grapevine, uint32_t engine, uint64_t now_ms)
+static void watch_estimates(struct grapevine *grapevine, uint32_t target, uint64_t now_ms)
 {
     double share = 1;
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
         const struct router_node *router = &grapevine->routers[i];
         if (is_up(router) && router->estimator.updated_at_ms > 0) {
             share =
-                fmin(share, (double)gv_load_belief(router->placement.load, engine).trust_permille /
+                fmin(share, (double)gv_load_belief(router->placement.load, target).trust_permille /
                                 GV_TRUST_FULL);
         }
     }
-    uint64_t *sound_at_ms = &grapevine->sound_at_ms[engine];
+    uint64_t *sound_at_ms = &grapevine->sound_at_ms[target];
     *sound_at_ms = share >= LAB_LOW_SHARE ? now_ms : *sound_at_ms;
     grapevine->least_size_share = fmin(grapevine->least_size_share, share);
     grapevine->low_size_s = fmax(grapevine->low_size_s, (double)(now_ms - *sound_at_ms) / 1000);
@@ -228,16 +238,19 @@ static void prepare_estimates(struct grapevine *grapevine, uint64_t now_ms)
         if (!grapevine->engine_up[engine]) {
             continue;
         }
-        if (knowledge == LAB_EVENTS) {
-            follow_events(grapevine, engine, now_ms);
+        for (uint32_t at = 0; knowledge == LAB_EVENTS && at < target_count_of(grapevine); at++) {
+            follow_events(grapevine, engine, target_index_of(grapevine, engine, at), now_ms);
         }
-        uint64_t tokens = context->engines[engine].sched.limits.cache_tokens;
+        uint64_t tokens =
+            context->engines[engine].sched.limits.cache_tokens * target_count_of(grapevine);
         if (knowledge == LAB_TRUTH && tokens != grapevine->told_tokens[engine]) {
             grapevine->told_tokens[engine] = tokens; /* others use a part of the cache */
             routers_set_engine(grapevine, engine, true);
         }
-        share_measurements(grapevine, engine);
-        watch_estimates(grapevine, engine, now_ms);
+        for (uint32_t at = 0; at < target_count_of(grapevine); at++) {
+            share_measurements(grapevine, target_index_of(grapevine, engine, at));
+            watch_estimates(grapevine, target_index_of(grapevine, engine, at), now_ms);
+        }
     }
 }
 

@@ -8,6 +8,7 @@
  * engines' own reports, reach all routers without delay.
  *
  *     grapevine.c        routers begin and end
+ *     router_engines.c   the health checks: what routers know of engines and their ranks
  *     router_plans.c     the proxy: what it reads from a request
  *     router_requests.c  the proxy: the way of a request
  *     router_queues.c    requests that wait
@@ -29,6 +30,7 @@
 #define MODEL           "lab"
 #define POOL            "regular::" /* in a key, before the model */
 #define PUBLIC_API      1u          /* the API of all requests, as a bit of gv_provider.apis */
+#define RANK_API        1u          /* and as one of gv_worker.rank_apis */
 #define STEP_US         (GV_MESH_BUSY_MS * UINT64_C(1000))
 #define BYTES_PER_TOKEN (LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS)
 
@@ -76,7 +78,7 @@ struct router_node {
     struct gv_providers *providers; /* owned; NULL: there is none */
     struct gv_estimator estimator;
     struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
-    struct received *received;                      /* owned; by worker */
+    struct received *received;                      /* owned; by index */
     bool changed[LAB_ENGINES_MAX];                  /* own load since the last publish_loads() */
     bool any_changed;
     struct gv_swap_record swaps[LAB_ENGINES_MAX]; /* of the last publish_loads() */
@@ -88,6 +90,7 @@ struct grapevine {
     struct world_workload workload;
     struct world *world; /* owned; borrows the guest */
     struct router_node routers[LAB_ROUTERS_MAX];
+    uint32_t rank_count; /* of each engine, if the routers choose among them; else 0 */
     bool engine_up[LAB_ENGINES_MAX];
     uint64_t told_tokens[LAB_ENGINES_MAX]; /* the capacity that each reports */
     uint64_t start_us;                     /* of the trace, in the world's time */
@@ -103,7 +106,7 @@ struct grapevine {
     const struct gv_worker *eligible[LAB_ENGINES_MAX];
     uint64_t bytes_before;                          /* sent before the trace began */
     uint64_t wall_ms;                               /* the time of the routers */
-    struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS */
+    struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS; by target */
     struct judged_turn *turns;                      /* owned */
     size_t turn_capacity;
     uint32_t turn_count;
@@ -119,10 +122,30 @@ static inline bool is_up(const struct router_node *router)
     return router->grapevine != NULL;
 }
 
-/* The provider's worker has the index after those of the engines. */
-static inline uint32_t worker_count_of(const struct lab_context *context)
+/* The index of an engine is its number. The provider's comes next, and then those of the ranks. */
+static inline uint32_t rank_index_of(const struct grapevine *grapevine, uint32_t engine,
+                                     uint32_t rank)
 {
-    return context->engine_count + (context->options->overflow.after_ms > 0);
+    const struct lab_context *context = &grapevine->context;
+    return context->engine_count + (context->options->overflow.after_ms > 0) +
+           engine * grapevine->rank_count + rank;
+}
+
+static inline uint32_t index_count_of(const struct grapevine *grapevine)
+{
+    return rank_index_of(grapevine, grapevine->context.engine_count, 0);
+}
+
+/* The targets of an engine are its ranks, or else itself. */
+static inline uint32_t target_count_of(const struct grapevine *grapevine)
+{
+    return grapevine->rank_count > 0 ? grapevine->rank_count : 1;
+}
+
+static inline uint32_t target_index_of(const struct grapevine *grapevine, uint32_t engine,
+                                       uint32_t target)
+{
+    return grapevine->rank_count > 0 ? rank_index_of(grapevine, engine, target) : engine;
 }
 
 static inline char *key_of(const struct routed *request)
@@ -149,7 +172,18 @@ static inline uint64_t ms_of(uint64_t now_us)
 /* grapevine.c */
 /** Send an operation of the router `owner` to the others. */
 void routers_publish(void *owner, const struct gv_operation *operation);
+
+/* router_engines.c */
+/** Give the indexes of routers.h to a router's engines, provider and ranks, and add the engines
+ * that are up. False: out of memory. */
+bool routers_add_engines(struct router_node *router);
+/** Write the URL of an engine's worker to `url`. With --dp-aware it ends with a rank. */
+struct gv_slice routers_url_of(const struct grapevine *grapevine, uint32_t engine,
+                               char url[GV_WORKER_URL_MAX]);
 void routers_set_engine(void *state, uint32_t engine, bool up);
+void routers_on_statement(void *state, uint32_t engine);
+/** The number of ranks among which the routers of a run choose at each engine; 0: they do not. */
+uint32_t routers_count_ranks(const struct lab_context *context);
 
 /* router_plans.c */
 void routers_make_plan(struct routed *routed);
@@ -165,6 +199,7 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
 /** Pick and reserve an engine. Returns as routers_choose(). */
 uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_status);
 uint32_t routers_prefill_engine(void *state, uint32_t number);
+uint32_t routers_named_rank(void *state, uint32_t number, bool is_prefill);
 void routers_on_prefilled(void *state, uint32_t number, uint64_t now_us);
 uint32_t routers_pull_source(void *state, uint32_t number);
 void routers_drop_held(void *state, uint32_t number);

@@ -17,6 +17,20 @@ static uint32_t lockstep_of(const struct lab_options *options)
 /* ---- engines and faults -------------------------------------------------------------------------
  */
 
+static struct lab_engine_load load_of_rank(const struct lab *lab, uint32_t number,
+                                           struct lab_engine *rank)
+{
+    struct sched_load load = lab_rank_load(rank, lab->now_us);
+    return (struct lab_engine_load){.engine = number,
+                                    .running = load.running,
+                                    .waiting = load.waiting + rank->receiver.waiting_count,
+                                    .max_running = rank->sched.limits.max_running,
+                                    .used_tokens = load.used_tokens,
+                                    .memory_tokens = rank->sched.limits.memory_tokens,
+                                    .lookups = lab_rank_lookups(rank),
+                                    .now_us = lab->now_us};
+}
+
 /* Report the load of the next engine. Each engine is polled once per poll_us. */
 static void poll_one(struct lab *lab)
 {
@@ -26,15 +40,20 @@ static void poll_one(struct lab *lab)
     if (!lab->sums[number].up) {
         return;
     }
-    struct sched_load load = lab_engine_sum_load(&lab->engines[number], lab->now_us);
-    struct lab_engine_load report = {.engine = number,
-                                     .running = load.running,
-                                     .waiting = load.waiting + lab->receivers[number].waiting_count,
+    struct lab_engine_load ranks[PROFILE_RANKS_MAX];
+    struct lab_engine_load report = {.ranks = ranks,
+                                     .engine = number,
                                      .max_running = lab->options->engine.max_running,
-                                     .used_tokens = load.used_tokens,
                                      .memory_tokens = lab->options->engine.memory_tokens,
-                                     .lookups = lab_engine_lookups(&lab->engines[number]),
                                      .now_us = lab->now_us};
+    for (uint32_t i = 0; i < lab_rank_count(&lab->engines[number]); i++) {
+        ranks[i] = load_of_rank(lab, number, lab_rank_at(&lab->engines[number], i));
+        report.running += ranks[i].running;
+        report.waiting += ranks[i].waiting;
+        report.used_tokens += ranks[i].used_tokens;
+        report.lookups.queried_tokens += ranks[i].lookups.queried_tokens;
+        report.lookups.cached_tokens += ranks[i].lookups.cached_tokens;
+    }
     if (lab->options->profile.llama_slots > 0) {
         /* Without --metrics, llama.cpp shows only which slots are busy. */
         report.waiting = 0;
@@ -203,16 +222,21 @@ static bool step(struct lab *lab)
 /* ---- beginning and end --------------------------------------------------------------------------
  */
 
-static bool open_lab(struct lab *lab)
+uint32_t lab_engine_count(const struct lab_options *options)
 {
-    const struct lab_options *options = lab->options;
     uint32_t later = options->situation == LAB_WORKER_CHURN ? options->engines / 3 : 0;
     if (options->fleet.kind > LAB_FLEET_FIXED) {
         later = options->fleet.most * FLEET_NUMBERS_SPARE;
     } else if (options->fleet.roll_s > 0) {
         later = options->engines;
     }
-    lab->engine_count = (uint32_t)lab_earlier(lab_most_engines(options) + later, LAB_ENGINES_MAX);
+    return (uint32_t)lab_earlier(lab_most_engines(options) + later, LAB_ENGINES_MAX);
+}
+
+static bool open_lab(struct lab *lab)
+{
+    const struct lab_options *options = lab->options;
+    lab->engine_count = lab_engine_count(options);
     fleet_begin(lab);
     lab->engines = gv_mem_new(GV_MEM_GENERAL, lab->engine_count * sizeof *lab->engines);
     if (lab->engines == NULL || lab->clients == NULL) {
@@ -226,11 +250,12 @@ static bool open_lab(struct lab *lab)
         }
         limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
-        if (rank > 0) {
+        if (rank > 0 && !options->has_free_ranks) {
             sched_join(&lab->engines[i - rank].sched, &lab->engines[i].sched);
         }
         lab->engines[i].zone = options->store_zones > 1 ? i % options->store_zones : 0;
         lab->engines[i].host_tokens = lab_host_tokens(options);
+        lab->engines[i].has_free_ranks = options->has_free_ranks;
         lab->engines[i].link = &lab->store;
         lab->engines[i].store = lab->store.tokens > 0 && (options->pairs.prefill_engines == 0 ||
                                                           i < options->pairs.prefill_engines)
@@ -240,7 +265,6 @@ static bool open_lab(struct lab *lab)
         lab->engines[i].is_cacheless = options->pairs.prefill_engines > 0 &&
                                        i >= options->pairs.prefill_engines &&
                                        options->pairs.dispatch == LAB_CONCURRENT;
-        gv_list_init(&lab->receivers[i].waiting);
         lab->due[i].at_us = lab->due[lab->engine_count + i].at_us = LAB_NEVER;
         lab->sums[i].up = i < options->engines;
         lab->sums[i].is_steady = i < options->engines;

@@ -65,7 +65,6 @@ struct lab {
      * `engine_count`. */
     struct engine_due due[2 * LAB_ENGINES_MAX];
     struct engine_totals sums[LAB_ENGINES_MAX];
-    struct pair_receiver receivers[LAB_ENGINES_MAX];
     uint32_t engine_count;
     struct lab_store store;
     bool is_connected[LAB_ENGINES_MAX][LAB_ENGINES_MAX]; /* for pulls, if both engines say so */

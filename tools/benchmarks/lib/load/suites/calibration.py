@@ -10,11 +10,24 @@ from ..fleets.simulated_gpus import DEFAULT_ENGINE
 from ..point import Point
 from ..reports.tables import CACHED, MEDIAN, PER_MINUTE, RUNS, TAIL, Column, Measure
 from ..store import Record
+from ..workloads.own import Crowd
 from ..workloads.senders import WARM_UP_SHARE
 from .h100 import SECONDS, UNFITTED, loads_of
 from .suite import Suite
 
-LOADS = loads_of(UNFITTED, DEFAULT_ENGINE)
+
+class ByEngine(Crowd):
+    node_flags = (*Crowd.node_flags, "--rank-routing", "off")
+
+
+def _as_recorded(profiles: Sequence[str], crowd: Crowd) -> Crowd:
+    """In the recorded runs without --dp-aware, the engine chose among its ranks. So it does in new ones."""
+    is_by_engine = "ranks" in profiles and "--dp-aware" not in crowd.node_flags
+    return ByEngine(crowd.name, crowd.agents, crowd.chats) if is_by_engine else crowd
+
+
+TABLE = {name: (kinds, users, _as_recorded(kinds, crowd)) for name, (kinds, users, crowd) in UNFITTED.items()}
+LOADS = loads_of(TABLE, DEFAULT_ENGINE)
 CONTENDERS = {OFF: "prefix_cost/off", DEFAULT: "prefix_cost"}
 SEEDS = range(1, 10)  # The simulator draws other sessions from a seed than real clients do, so it takes more.
 
@@ -22,7 +35,7 @@ SEEDS = range(1, 10)  # The simulator draws other sessions from a seed than real
 @cache
 def _simulated(point: Point, seconds: float) -> list[Json]:
     name = next(name for name, load in LOADS.items() if load.point(point.contender, point.seed) == point)
-    profiles, users, crowd = UNFITTED[name]
+    profiles, users, crowd = TABLE[name]
     agents = crowd.agents
     flags = {
         "engine": profiles[0],
@@ -40,7 +53,7 @@ def _simulated(point: Point, seconds: float) -> list[Json]:
         "seconds": seconds,
         "warm-up-s": seconds * WARM_UP_SHARE,
     }
-    words = ["--dp-aware"] if "--dp-aware" in crowd.node_flags else []
+    words = list(crowd.node_flags[len(Crowd.node_flags) :])
     for flag, value in flags.items():
         words += [f"--{flag}", "-".join(map(str, value)) if isinstance(value, tuple) else str(value)]
     return [simulate("--agents", "coding", "--seed", seed, *words)[0] for seed in SEEDS]
