@@ -6,7 +6,8 @@
 #define AGENTS                                                                                     \
     "--agents coding --engine ranks --look-ms 100 --shared-tokens 1000 --first-tokens 8000-16000 " \
     "--growth-tokens 200-800 --answer-tokens 50-150 --pause-s 1-5 --turns 6-12 --json "
-#define OFF "--rank-routing off"
+#define OVERLOAD "--engines 1 --first-tokens 15000-45000 --answer-tokens 150-450 --fill 2 "
+#define OFF      "--rank-routing off"
 
 static double run(const char *load, const char *flags, const char *figure)
 {
@@ -69,6 +70,18 @@ static void ranks_of_a_dense_model_do_not_wait_for_each_other(void)
                    1.2 * run(load, "", "turns_per_minute"));
 }
 
+/* A share that the operator gives is that of each rank. */
+static void rotation_leaves_ranks_that_step_together_time_for_their_sessions(void)
+{
+    for (int seed = 1; seed <= 2; seed++) {
+        char load[256];
+        (void)snprintf(load, sizeof load, OVERLOAD "--seconds 900 --warm-up-s 450 --seed %d", seed);
+        double turns = run(load, "", "turns_per_minute");
+        GV_ASSERT_THAT(turns, >, 2 * run(load, OFF, "turns_per_minute"));
+        GV_ASSERT_THAT(turns, >, 1.3 * run(load, "--swap-share 0.3", "turns_per_minute"));
+    }
+}
+
 static void ranks_run_beside_pools_faults_and_events(void)
 {
     static const struct {
@@ -107,4 +120,5 @@ GV_SUITE("sim/lab_ranks",
          GV_CASE(a_policy_that_ignores_prompts_leaves_the_choice_to_the_engine),
          GV_CASE(an_overstated_size_is_corrected_for_each_rank),
          GV_CASE(ranks_of_a_dense_model_do_not_wait_for_each_other),
+         GV_CASE(rotation_leaves_ranks_that_step_together_time_for_their_sessions),
          GV_CASE(ranks_run_beside_pools_faults_and_events))

@@ -108,8 +108,11 @@ static double workers_of(const struct gv_applicant *applicant, uint32_t candidat
 }
 
 /* Lenient targets may halve the usual share, and no more. Credit and debt are times, so those of a
- * much lower share would release or block a whole queue when the share rises again. */
-static double swap_share(const struct gv_applicant *applicant)
+ * much lower share would release or block a whole queue when the share rises again.
+ *
+ * The ranks of an engine may step together, so that a prefill at one takes the time of all. If each
+ * rotated its sessions with the automatic share, the engine would do nothing else. */
+static double swap_share(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_options *options = &applicant->policy->options;
     const struct gv_queue_status *queue = applicant->queue;
@@ -117,6 +120,10 @@ static double swap_share(const struct gv_applicant *applicant)
     if (applicant->is_contended || queue->yields_slots) {
         double first = options->is_share_fixed ? FIRST_PART_FIXED : FIRST_PART;
         share *= first + (1 - first) * fmin((double)queue->longest_wait_ms / FULL_SHARE_MS, 1);
+    }
+    if (applicant->is_contended && !options->is_share_fixed) {
+        uint32_t worker = applicant->facts->index[candidate];
+        share /= fmax(gv_load_belief(applicant->swapper.load, worker).engine_ranks, 1);
     }
     bool may_slow = queue->pace.covers_all && queue->pace.share > 0 && !queue->is_urgent;
     return fmax(may_slow ? share / 2 : share, queue->pace.share);
@@ -151,7 +158,7 @@ static uint32_t cost_ms(const struct gv_applicant *applicant, uint32_t candidate
         gv_applicant_bytes(applicant, candidate) / gv_applicant_speed(applicant, candidate);
     double ms = fmax(applicant->queue->yields_slots ? slot_ms(applicant, candidate) : 0,
                      applicant->is_member ? 0 : prefill_ms);
-    double share = swap_share(applicant) * workers_of(applicant, candidate);
+    double share = swap_share(applicant, candidate) * workers_of(applicant, candidate);
     return (uint32_t)fmin(ms / share + 1, UINT32_MAX);
 }
 

@@ -306,9 +306,9 @@ static void sum_caches(struct gv_estimator *estimator, struct gv_estimate *estim
     gv_tries_set_tiers(options->tries, worker->index, tiers);
 }
 
-/* `worker` may also be a rank. */
+/* `worker` may also be one of `engine_ranks` ranks. */
 static void set_worker(struct gv_estimator *estimator, const struct gv_worker *worker,
-                       const struct model *model)
+                       uint32_t engine_ranks, const struct model *model)
 {
     const struct gv_estimator_options *options = &estimator->options;
     uint64_t peers = worker->provider == NULL ? model->limited[worker->pool] : 0;
@@ -323,7 +323,8 @@ static void set_worker(struct gv_estimator *estimator, const struct gv_worker *w
         .before = gv_load_belief(options->load, worker->index),
         .after = {.bytes_per_token =
                       bytes_per_token((double)model->prompts.bytes, (double)model->prompts.tokens),
-                  .events = events_state(&own)}};
+                  .events = events_state(&own),
+                  .engine_ranks = (uint16_t)engine_ranks}};
     set_service(estimator, &own, &model->prompts, &estimate);
     if (worker->rank_count > 0) {
         sum_caches(estimator, &estimate);
@@ -369,9 +370,9 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
         const struct gv_worker *worker = &view->workers[i];
         const struct model *model = model_of(models, &count, worker);
         for (uint32_t rank = 0; rank < worker->rank_count; rank++) {
-            set_worker(estimator, &worker->ranks[rank], model);
+            set_worker(estimator, &worker->ranks[rank], worker->rank_count, model);
         }
-        set_worker(estimator, worker, model);
+        set_worker(estimator, worker, 0, model);
     }
 }
 

@@ -210,6 +210,8 @@ HOPELESS = Lab("mostly misses", f"{COUNTED} --users 20 --stray-misses 0.6 --unst
 MISSING_OVERLOAD = Lab("often misses", f"{COUNTED} --stray-misses 0.3", TRADE, THREE)
 SHRINKING = Lab("cache shrinks", f"{COUNTED} --situation foreign", TRADE, THREE)
 UNSTREAMED = Lab("reports a fifth, no streams", f"{COUNTED} --told 0.2 --unstreamed 1", TRADE, THREE)
+RANKS = Lab("eight ranks", f"--agents coding {ON} --engine ranks --engines 1 --fill 2 --first-tokens 15000-45000 "
+            "--answer-tokens 150-450 --pause-s 2-8 --look-ms 100 --seconds 600 --warm-up-s 200", TRADE, THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
 ENDING = Lab("sessions of 50,000", f"--agents coding {ON} --engine h100 --engines 1 --fill 2 --first-tokens 50000 "
              "--growth-tokens 100 --pause-s 2-8 --look-ms 100 --seconds 1200 --warm-up-s 600", TRADE, TWO)
@@ -331,6 +333,8 @@ SWAPPING = [
              "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
+    change("rotation/ranks", ADMIT, "worker).engine_ranks, 1)", "worker).engine_ranks * 0, 1)", RANKS,
+           "ranks divide the automatic share of their engine"),
     constant("rotation/first", ADMIT, "FIRST_PART", "0.5", ENDLESS, "the automatic share begins above half"),
     constant("rotation/idle", BUDGETS, "IDLE_FILLED_SHARE", "0.9", TWICE, "an idle engine takes a session sooner"),
     change("rotation/worker", ADMIT, "must_move = true;", "", TIGHT, "a swap goes to the least crowded engine"),

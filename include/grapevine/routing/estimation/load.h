@@ -139,7 +139,8 @@ struct gv_load_belief {
     bool is_unsized;         /* no capacity is reported; `trust_permille` refers to the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
     double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
-    bool is_unbounded; /* hits show more than the reported cache, and no miss shows its end */
+    bool is_unbounded;     /* hits show more than the reported cache, and no miss shows its end */
+    uint16_t engine_ranks; /* if it is one of a worker's `ranks`, their number; else 0 */
     enum gv_source cache_source, batch_source, speed_source;
 };
 
