@@ -82,6 +82,23 @@ static void rotation_leaves_ranks_that_step_together_time_for_their_sessions(voi
     }
 }
 
+static void a_burst_of_sessions_is_limited_before_any_turn_has_missed(void)
+{
+    for (int seed = 1; seed <= 2; seed++) {
+        char load[256];
+        (void)snprintf(load, sizeof load, OVERLOAD "--seconds 300 --warm-up-s 100 --seed %d", seed);
+        GV_ASSERT_THAT(run(load, "", "turns_per_minute"), >,
+                       2 * run(load, OFF, "turns_per_minute"));
+    }
+}
+
+static void requests_beyond_an_understated_size_are_no_such_burst(void)
+{
+    static const char load[] = OVERLOAD "--fill 0.6 --told 0.3";
+    GV_ASSERT_THAT(run(load, "", "turns_per_minute"), >,
+                   0.9 * run(load, "--told 1", "turns_per_minute"));
+}
+
 static void ranks_run_beside_pools_faults_and_events(void)
 {
     static const struct {
@@ -121,4 +138,6 @@ GV_SUITE("sim/lab_ranks",
          GV_CASE(an_overstated_size_is_corrected_for_each_rank),
          GV_CASE(ranks_of_a_dense_model_do_not_wait_for_each_other),
          GV_CASE(rotation_leaves_ranks_that_step_together_time_for_their_sessions),
+         GV_CASE(a_burst_of_sessions_is_limited_before_any_turn_has_missed),
+         GV_CASE(requests_beyond_an_understated_size_are_no_such_burst),
          GV_CASE(ranks_run_beside_pools_faults_and_events))

@@ -108,6 +108,22 @@ static double tolerated_share(const struct gv_swapper *swapper, uint32_t worker,
     return GV_TOLERATED_SHARE + pow(response_ms / fill_ms, 2);
 }
 
+/* The share of a rank's limit that its running requests take; 0 for any other worker. Ranks that
+ * step together generate hardly a token while one of them prefills. So a burst of sessions fills
+ * all their caches before any turn has ended, and the first confirmed miss comes minutes later. The
+ * engine's own gauge must agree, since the size may be understated. */
+static double running_share(const struct gv_swapper *swapper, uint32_t worker, double limit)
+{
+    struct gv_load load = gv_load_get(swapper->load, worker);
+    double blocks = (double)(load.own_kv_bytes + load.remote_kv_bytes) / swapper->block_bytes;
+    struct gv_load_report report;
+    if (gv_load_belief(swapper->load, worker).engine_ranks == 0 ||
+        !gv_load_heard(swapper->load, worker, &report)) {
+        return 0;
+    }
+    return fmin(blocks / limit, report.usage_permille / 1000.0 / GV_FILLED_SHARE);
+}
+
 void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
                           const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
 {
@@ -118,6 +134,7 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
     double drained = tolerated_share(swapper, worker, fill_ms) * passed_ms / fill_ms;
     double level = gv_contention_of(swapper->load, worker);
     level = fmax(level - drained, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;
+    level = fmax(level, running_share(swapper, worker, limit));
     level = has_shrunk(swapper, worker, limit, wall_ms) ? CONTENTION_MAX : level;
     run_trial(swapper, worker, added, wall_ms);
     if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {

@@ -310,6 +310,8 @@ SWAPPING = [
              "a confirmed miss stands for those that are on their way"),
     change("contention/shrunk", ADMISSION + "contention.c", "? CONTENTION_MAX :", "? level :", LONG_BOASTING,
            "the misses that have corrected a size also show thrashing"),
+    change("contention/running", ADMISSION + "contention.c", "level, running_share(", "level, 0 * running_share(",
+           RANKS, "requests that fill a rank show contention before any turn returns"),
     change("contention/excess", ADMISSION + "swap_accounting.c", "is_typical ?", "is_typical && false ?", COLD_TIER,
            "a quick return stands for all that exceeds the limit"),
     change("contention/flood", APPLICANT, "is_flooded(applicant)", "false && is_flooded(applicant)", COLD_BURST,

@@ -28,7 +28,8 @@
  * was evicted (outcomes.h), or if it was kept only because others wait. The limit applies while
  * contested histories exceed a small share of what the engines can prefill, by a whole cache in
  * sum. If histories then miss nearly as often within the limit as beyond it, the size is not the
- * cause, and admission backs off from that worker.
+ * cause, and admission backs off from that worker. At data-parallel ranks, running requests that
+ * fill the cache are evidence too.
  *
  * Suspension (applicant.c). A session that returns to a set above its limit no longer counts, and
  * joins the queue. So the cluster chooses the victim, and the engine's LRU order follows by itself.
