@@ -33,6 +33,7 @@ TOOLS = Agents(0, 8000, (4000, 12_000), (100, 900), (30, 150), turns=(15, 40), p
 RESEARCH = Agents(0, 1000, (15_000, 45_000), (1000, 3000), (150, 450), turns=(5, 12), pause_s=(2, 8), ramp_s=30)
 
 QUESTIONS = Agents(0, 0, (200, 1000), 0, (50, 350), turns=(1, 1), pause_s=(0, 1), ramp_s=10)
+DOCUMENTS = replace(QUESTIONS, first_tokens=(1000, 12_000))
 
 
 class ByRank(Crowd):
@@ -57,7 +58,7 @@ UNFITTED: Loads = {
     "dp-aware-1.3": (("ranks",), 96, ByRank("h100-research-by-rank", RESEARCH)),
 }
 
-# For one and two engines of eight ranks: agents at so many times the caches, and short prompts that never return.
+# For one and two engines of eight ranks: agents at so many times the caches, and prompts that never return.
 BY_RANK: Loads = {
     **{
         f"{count}x8-{share}": (("ranks",) * count, count * agents, Crowd("h100-agents", AGENTS))
@@ -65,6 +66,7 @@ BY_RANK: Loads = {
         for share, agents in ((0.7, 70), (1.3, 130), (2, 200), (4, 400))
     },
     "1x8-short": (("ranks",), 64, Crowd("h100-questions", QUESTIONS)),
+    "2x8-documents": (("ranks", "ranks"), 96, Crowd("h100-documents", DOCUMENTS)),
 }
 
 
