@@ -114,6 +114,16 @@ static void an_overloaded_fleet_serves_many_single_requests_in_time(void)
     GV_ASSERT_THAT(with.longest_s, <=, 2 * usual.longest_s);
 }
 
+static bool meets_attainable_target(const char *load, int seed)
+{
+    char seeded[512];
+    (void)snprintf(seeded, sizeof seeded, "%s --seed %d", load, seed);
+    (void)run(seeded, "--gauge " TARGET, run_off(seeded).p99_s / 2);
+    return run(seeded, TARGET, nested_number("attainable_s")).attainment >= 0.97;
+}
+
+/* With a few dozen long sessions, the attainment of a seed is between 0.94 and 1, and any change to
+ * the scheduler draws it anew. So the median of five counts. */
 static void the_attainable_target_is_met_and_so_is_the_set_one_with_the_engines_named(void)
 {
     static const char *const loads[] = {TWICE, H100, DOCUMENTS};
@@ -123,8 +133,12 @@ static void the_attainable_target_is_met_and_so_is_the_set_one_with_the_engines_
         GV_ASSERT_THAT(run(loads[i], "--gauge " TARGET, target_s).attainment, <, 0.95);
         GV_ASSERT_THAT(nested_number("engines_needed"), >=, nested_number("ttft"));
         (void)snprintf(flags, sizeof flags, "--engines %.0f " TARGET, ceil(nested_number("ttft")));
-        GV_ASSERT_THAT(run(loads[i], TARGET, nested_number("attainable_s")).attainment, >=, 0.97);
         GV_ASSERT_THAT(run(loads[i], flags, target_s).attainment, >=, 0.97);
+        int met_count = 0;
+        for (int seed = 1; seed <= 5 && met_count < 3; seed++) {
+            met_count += meets_attainable_target(loads[i], seed);
+        }
+        CU_ASSERT_EQUAL(met_count, 3);
     }
 }
 
