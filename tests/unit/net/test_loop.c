@@ -48,8 +48,9 @@ static void a_timer_fires_once_after_its_delay(void)
     uint64_t begun_at_us = gv_clock_us();
     gv_timer_start(ticker.timer, 1, 0);
     gv_timer_start(late.timer, 20, 0);
-    gv_loop_run(ticker.loop);
-    gv_loop_run(ticker.loop);
+    while (late.count == 0) { /* after a delay, both fire in one run */
+        gv_loop_run(ticker.loop);
+    }
     CU_ASSERT_EQUAL(ticker.count, 1);
     CU_ASSERT_EQUAL(late.count, 1);
     GV_ASSERT_THAT(gv_clock_us() - begun_at_us, >=, 19000); /* libuv counts whole milliseconds */
