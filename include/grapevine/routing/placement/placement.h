@@ -138,9 +138,9 @@ struct gv_reservation {
     uint32_t extra_sequences; /* its part of gv_load.own_extra_sequences */
     uint32_t loaded_model;    /* that gv_residency_take() has counted; 0: none */
     uint32_t leg;
-    bool has_rank; /* decision.worker is number `rank` of the ranks of the worker `engine` */
     uint32_t rank, engine;
     uint32_t epoch;     /* of the breaker */
+    bool has_rank;      /* decision.worker is number `rank` of the ranks of the worker `engine` */
     bool is_admitted;   /* the breaker waits for a report */
     bool has_load;      /* it is counted in the load table */
     bool has_output;    /* the output has begun, so `overtaken_bytes` is final */

@@ -2,6 +2,7 @@
 #include "routing/workers/registry/view.h"
 
 #include "grapevine/base/array.h"
+#include <stdio.h>
 
 static int compare_url(const void *item, const void *key)
 {
@@ -26,13 +27,11 @@ bool gv_view_uses(const struct gv_registry_view *view, const char *url, uint32_t
         return true;
     }
     (void)gv_view_place_of(view, gv_slice_text(url), &found);
-    size_t len = strlen(url);
-    if (found || len + 1 >= GV_WORKER_URL_MAX) {
-        return found;
+    if (found) {
+        return true;
     }
-    char rank[GV_WORKER_URL_MAX];
-    memcpy(rank, url, len);
-    memcpy(rank + len, "@", 2);
+    char rank[GV_WORKER_URL_MAX + 1];
+    (void)snprintf(rank, sizeof rank, "%s@", url);
     place = gv_view_place_of(view, gv_slice_text(rank), &found);
     return place < view->count && gv_slice_is(gv_worker_engine_url(view->workers[place].url), url);
 }
