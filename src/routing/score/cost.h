@@ -21,7 +21,6 @@
     X(memory)                                                                                      \
     X(queue)                                                                                       \
     X(prefill)                                                                                     \
-    X(lockstep)                                                                                    \
     X(decode)                                                                                      \
     X(affinity)                                                                                    \
     X(eviction)                                                                                    \
@@ -54,8 +53,6 @@ struct gv_offer {
     double store_bytes;            /* the further prefill that a load from its shared store saves */
     double queued_bytes;           /* the prefill that is queued there */
     double kv_bytes, memory_bytes; /* its KV memory: in use, and all; 0: unknown */
-    double sibling_running;        /* the sequences at the other ranks of its engine */
-    double sibling_queued_bytes;   /* the longest prefill that is queued at one of those */
     double eviction_risk; /* 0 if the prompt evicts nothing, up to 1 for the youngest entries */
     double sharers; /* the requests or later turns that share a one-time cost; 0: none is known */
     const struct gv_residency *residency; /* NULL: the adapter or model is always loaded */

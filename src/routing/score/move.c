@@ -33,7 +33,7 @@ static struct gv_offer later_offer(const struct gv_scoring *scoring, uint32_t ca
                                    uint32_t turns)
 {
     struct gv_offer offer = gv_scoring_offer(scoring, candidate);
-    offer.queued_bytes = offer.sibling_queued_bytes = offer.kv_bytes = 0;
+    offer.queued_bytes = offer.kv_bytes = 0;
     offer.sharers = turns;
     return offer;
 }

@@ -34,26 +34,6 @@ static void add_store(const struct gv_scoring *scoring, uint32_t candidate, stru
     offer->store_bytes = fmax(saving * (stored - (double)facts->held_bytes[candidate]) - ghost, 0);
 }
 
-/* The ranks of an engine are adjacent among the candidates. */
-static void add_siblings(const struct gv_scoring *scoring, uint32_t candidate,
-                         struct gv_offer *offer)
-{
-    const struct gv_policy_request *request = scoring->job.request;
-    const struct gv_policy_facts *facts = scoring->facts;
-    uint32_t engine = offer->worker->engine;
-    uint32_t i = candidate;
-    while (i > 0 && request->eligible[i - 1]->engine == engine) {
-        i -= 1;
-    }
-    for (; i < request->eligible_count && request->eligible[i]->engine == engine; i++) {
-        if (i != candidate) {
-            offer->sibling_running += fmin(facts->load[i], facts->slots[i]);
-            offer->sibling_queued_bytes =
-                fmax(offer->sibling_queued_bytes, (double)facts->queued_bytes[i]);
-        }
-    }
-}
-
 struct gv_offer gv_scoring_offer(const struct gv_scoring *scoring, uint32_t candidate)
 {
     const struct gv_policy_facts *facts = scoring->facts;
@@ -68,9 +48,6 @@ struct gv_offer gv_scoring_offer(const struct gv_scoring *scoring, uint32_t cand
                              .sharers = facts->load[candidate] == 0 ? scoring->idle_sharers
                                                                     : scoring->busy_sharers};
     offer.residency = facts->residency != NULL ? &facts->residency[candidate] : NULL;
-    if (offer.worker->is_rank) {
-        add_siblings(scoring, candidate, &offer);
-    }
     if (facts->has_stores) {
         add_store(scoring, candidate, &offer);
     }

@@ -5,7 +5,6 @@
  * twice.
  */
 #include "unit/routing/policy_fixture.h"
-#include <math.h>
 
 #define BLOCK    256
 #define BLOCK_MS 8.0
@@ -508,38 +507,7 @@ static void a_batch_is_priced_by_its_sequences_and_prompts(void)
     fixture_free(&fixture);
 }
 
-/* Workers 0 to 2 are the ranks of one engine, and the next is that of another. */
-static void a_prefill_delays_the_other_ranks_unless_one_of_them_has_a_longer_one(void)
-{
-    struct fixture fixture = fixture_of("prefix_cost", 4);
-    struct gv_worker ranks[4];
-    pace(&fixture, 10, 0.01, 0);
-    gv_load_set_remote(fixture.load, 0, 6, 0);
-    gv_load_set_remote(fixture.load, 3, 50, 100 * BLOCK);
-    for (uint32_t own = 0; own <= 10; own += 5) {
-        for (uint32_t sibling = 0; sibling <= 40; sibling += 5) {
-            gv_load_set_remote(fixture.load, 1, 1, own * BLOCK);
-            gv_load_set_remote(fixture.load, 2, 2, sibling * BLOCK);
-            struct fixture ranked = fixture;
-            for (uint32_t i = 0; i < 4; i++) {
-                ranks[i] = *fixture.eligible[i];
-                ranks[i].is_rank = true;
-                ranks[i].engine = 10 + i / 3;
-                ranked.eligible[i] = &ranks[i];
-            }
-            double alone_blocks = fmin(fmax(20.0 + own - sibling, 0), 20);
-            CU_ASSERT_DOUBLE_EQUAL(score_at(&ranked, whole_path, 1) -
-                                       score_at(&fixture, whole_path, 1),
-                                   (6 + 2) * alone_blocks * BLOCK_MS / 10, 1e-6);
-            CU_ASSERT_EQUAL(score_at(&ranked, whole_path, 3), score_at(&fixture, whole_path, 3));
-        }
-    }
-    fixture_free(&fixture);
-}
-
-GV_SUITE("routing/policy cost",
-         GV_CASE(a_prefill_delays_the_other_ranks_unless_one_of_them_has_a_longer_one),
-         GV_CASE(a_batch_is_priced_by_its_sequences_and_prompts),
+GV_SUITE("routing/policy cost", GV_CASE(a_batch_is_priced_by_its_sequences_and_prompts),
          GV_CASE(queued_prefill_is_weighed_against_uncached_blocks),
          GV_CASE(among_equal_prefixes_the_shortest_prefill_queue_wins),
          GV_CASE(every_cached_block_lowers_the_score),

@@ -135,9 +135,6 @@ STEADY = Lab("steady sessions", f"--agents coding {PLAIN}@1 --engines 1 --resize
 DECODING = Lab("decode engines", f"--agents coding {PLAIN} --engines 4 --prefill-engines 2 --users 43 --routers 1 "
                "--shared-tokens 0 --first-tokens 500 --growth-tokens 1900-2900 --answer-tokens 140 --turns 39~0.8 "
                "--cache-tokens 2000000 --prefill 30000", ("turns_per_minute", "ttft_s_p99"), THREE)
-LOCKSTEP = Lab("two engines of eight ranks", f"--agents coding {PLAIN} --engine ranks --engines 2 --users 128 "
-               "--first-tokens 1000-12000 --answer-tokens 50-600 --turns 1 --pause-s 0",
-               ("turns_per_minute", "ttft_s_p99"), THREE)
 LORA = (f"--agents coding {PLAIN} --engines 8 --decode-ms 15 --per-running-ms 0.3 --shared-tokens 0 --turns 1 "
         "--first-tokens 200-800 --answer-tokens 50-200 --users 1 --visitors 12 --adapters 64")
 LOADS = ("adapter_loads", "ttft_s_p99")
@@ -177,8 +174,6 @@ PLACEMENT = [
              "a history stays at its worker"),
     change("placement/eviction", SCORE + "costs/eviction.c", "GV_TTFT_WEIGHT", "0.0", AGENTS,
              "a new prompt goes where it evicts the oldest entries"),
-    constant("placement/lockstep", SCORE + "costs/lockstep.c", "LOCKSTEP_WEIGHT", "0.0", LOCKSTEP,
-             "prefills overlap at ranks that step together"),
     constant("placement/queue", SCORE + "cost.h", "GV_TTFT_WEIGHT", "1.0", UNEVEN_PROMPTS,
              "a wait for the first token counts more than a slower stream"),
     constant("placement/ghost", SCORE + "survey.c", "GHOST_WEIGHT", "0.0", MODEST,
