@@ -168,6 +168,7 @@ export class Crossing {
     const lastScene = Math.ceil(requests / CLIENT_COUNT) + 10 * events.length; // with those for what has not shown yet
     const wantsMore = () => this.requestCount < requests || (findings.length === 0 && this.unseen().length > 0 && this.sceneCount < lastScene);
     await this.start();
+    await this.awaitWorkers(); // A node is ready before it has listed them all.
     let isOver = false;
     const changing = (async (random) => {
       for (; !isOver; await sleep(random.between(0, 100))) await changeWorkers(this, random);
