@@ -97,6 +97,30 @@ static void a_rank_that_the_client_names_is_honored_and_remembered(void)
     }
 }
 
+/* Each turn names another rank, but the session stays at its own. */
+static void neither_a_tenant_nor_a_header_that_is_dropped_chooses_the_rank(void)
+{
+    for (int i = 0; i < 3; i++) {
+        struct gv_world_node *node =
+            gv_world_start_with(&world, 1, ARGS("--kind", kind_of(i), "--dp-size", "4"),
+                                i < 2 ? ARGS("--tenant-api-keys", "team:key-of-the-team")
+                                      : ARGS("--header-policy", "strict"));
+        const char *key = "Authorization: Bearer key-of-the-team\r\n";
+        for (enum api api = 0; api < API_GENERATE; api++) {
+            int home = rank_for(node, (struct turn){api, (int)api, .headers = key});
+            char headers[128], field[32];
+            (void)snprintf(headers, sizeof headers, "%sX-Data-Parallel-Rank: %d\r\n", key,
+                           (home + 1) % 4);
+            (void)snprintf(field, sizeof field, "\"routed_dp_rank\":%d,", (home + 2) % 4);
+            struct turn turn = {api, (int)api, .number = 1, .headers = headers,
+                                .fields = i < 2 ? field : NULL};
+            GV_ASSERT_THAT(home, >=, 0);
+            CU_ASSERT_EQUAL(rank_for(node, turn), home);
+        }
+        gv_world_end(&world);
+    }
+}
+
 static void the_engine_chooses_and_is_not_tested_if_the_options_say_so(void)
 {
     static const char *const flags[][3] = {{"--rank-routing", "off", "off"},
@@ -168,6 +192,7 @@ GV_COARSE_VIRTUAL_SUITE("integration/rank_routing",
                         GV_CASE(sessions_find_their_rank_at_prefill_workers),
                         GV_CASE(tenants_and_routing_keys_find_their_rank),
                         GV_CASE(a_rank_that_the_client_names_is_honored_and_remembered),
+                        GV_CASE(neither_a_tenant_nor_a_header_that_is_dropped_chooses_the_rank),
                         GV_CASE(the_engine_chooses_and_is_not_tested_if_the_options_say_so),
                         GV_CASE(all_nodes_leave_the_choice_to_the_engine_while_one_does),
                         GV_CASE(a_flush_and_a_restart_empty_the_tries_of_all_ranks))

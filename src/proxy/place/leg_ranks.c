@@ -1,6 +1,7 @@
 /* leg_ranks.c - see leg_ranks.h. */
 #include "proxy/place/leg_ranks.h"
 
+#include "grapevine/api/steering.h"
 #include "grapevine/http/splice.h"
 
 struct gv_rank_terms gv_rank_terms_read(enum gv_api api, struct gv_slice header,
@@ -23,6 +24,16 @@ struct gv_rank_terms gv_rank_terms_read(enum gv_api api, struct gv_slice header,
         .api = gv_api_get(api)->rank_api, .is_named = named.len > 0, .named = (uint32_t)rank};
 }
 
+/* Tenants may not steer, and the strict policy drops the header. Others may name a rank for a pair
+ * too, since the node then writes all fields that go with it. */
+static struct gv_slice find_header(const struct gv_request *request)
+{
+    bool is_dropped = request->client->steering == GV_STEERING_TENANT ||
+                      request->proxy->shared->config->header_policy_strict;
+    return is_dropped ? gv_slice_of(NULL, 0)
+                      : gv_head_find(&request->client->head, "x-data-parallel-rank");
+}
+
 struct gv_rank_terms gv_rank_terms_of(struct gv_request *request)
 {
     struct gv_placing *placing = &request->placing;
@@ -30,7 +41,7 @@ struct gv_rank_terms gv_rank_terms_of(struct gv_request *request)
         bool computes = request->route->work != GV_WORK_NONE && !request->upload.is_open;
         struct gv_slice body =
             request->prompt.has_router_fields ? gv_buf_slice(&request->body) : gv_slice_of(NULL, 0);
-        struct gv_slice header = gv_head_find(&request->client->head, "x-data-parallel-rank");
+        struct gv_slice header = find_header(request);
         placing->rank_terms = computes ? gv_rank_terms_read(request->client->api, header, body)
                                        : (struct gv_rank_terms){.api = 0};
         placing->has_rank_terms = true;
