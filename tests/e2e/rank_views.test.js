@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { PATIENT_OVERVIEW, startEngine, startNode, startReadyCluster, startReadyNode } from './cluster.js';
+import { PATIENT_OVERVIEW, startEngine, startMember, startNode, startReadyCluster, startReadyNode } from './cluster.js';
 import { jsonLinesOf, makeFile, makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
@@ -247,6 +247,9 @@ describe('the rank of a request', { concurrency: 4 }, () => {
     assert.deepEqual(await explain({}, '--dp-rank', '1'), [1, [[1, false]]]);
     assert.deepEqual(await explain({ routed_dp_rank: 3 }), [3, [[3, false]]]);
     assert.deepEqual(await explain({}, '--dp-rank', '9'), [undefined, [[undefined, false]]]);
+    for (const [more, ...words] of [[{}, '--dp-rank', '1'], [{ routed_dp_rank: 3 }]]) {
+      assert.deepEqual(await explain(more, '--tenant', 'team', ...words), await explain());
+    }
     const run = await vinectlAt(nodes[0], 'explain', fileOf());
     expectRun(run, 0, /CANDIDATE +RANK +DEPTH/, /WORKER +RANK +DEPTH/, new RegExp(`choose ${engine.url}\n`));
     const rows = run.out.split('\n').filter((line) => / \d+\/\d+ /.test(line)).map((line) => line.split(/ +/));
@@ -261,6 +264,18 @@ describe('the rank of a request', { concurrency: 4 }, () => {
     assert.deepEqual(turns.map((one) => [one.turn, one.moved_from, one.moved_from_dp_rank, one.moved_to_dp_rank]).sort(),
       [[1, undefined, undefined, undefined], [2, undefined, undefined, undefined], [3, undefined, 1, 3]]);
     expectRun(await vinectlAt(node, 'sessions', id), 0, /moved from rank 1 to rank 3, recomputed \d+ tokens \(elsewhere_load\)/);
+  });
+
+  test('is not said to be gone when the nodes leave the choice to the engine', async (t) => {
+    const flags = ['--worker-urls', (await mock(t, ...VLLM)).url];
+    const [node] = await startReadyCluster(t, 1, flags);
+    await awaitRouting(node);
+    await turn(node, 'a', 1);
+    await startMember(t, 'b', node, ...flags, '--rank-routing', 'off');
+    await awaitRouting(node, 'cluster');
+    await turn(node, 'a', 2);
+    const { sessions: [{ id }] } = await readUntil(() => read(node, 'sessions'), ({ sessions }) => sessions[0]?.requests === 2);
+    assert.deepEqual((await read(node, `sessions/${id}`)).turns.map((one) => 'moved_from' in one), [false, false]);
   });
 });
 

@@ -315,7 +315,11 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                        .wall_ms = gv_clock_wall_ms(),
                                        .dry = true};
     if (gv_route_needs_slot(gv_route_of(GV_METHOD_POST, headers.path))) {
-        query.ranks = gv_rank_terms_read(api, headers.rank, body);
+        const struct gv_slice none = gv_slice_of(NULL, 0);
+        bool is_tenant = headers.tenant.len > 0;
+        query.ranks = gv_rank_terms_read(
+            api, gv_rank_header_counts(shared->config, is_tenant) ? headers.rank : none,
+            is_tenant ? none : body);
     }
     const struct gv_model_conditions conditions = {
         .shared = shared, .placement = &placement, .view = explain->view, .query = query};

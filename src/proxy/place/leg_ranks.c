@@ -24,14 +24,12 @@ struct gv_rank_terms gv_rank_terms_read(enum gv_api api, struct gv_slice header,
         .api = gv_api_get(api)->rank_api, .is_named = named.len > 0, .named = (uint32_t)rank};
 }
 
-/* Tenants may not steer, and the strict policy drops the header. Others may name a rank for a pair
- * too, since the node then writes all fields that go with it. */
 static struct gv_slice find_header(const struct gv_request *request)
 {
-    bool is_dropped = request->client->steering == GV_STEERING_TENANT ||
-                      request->proxy->shared->config->header_policy_strict;
-    return is_dropped ? gv_slice_of(NULL, 0)
-                      : gv_head_find(&request->client->head, "x-data-parallel-rank");
+    return gv_rank_header_counts(request->proxy->shared->config,
+                                 request->client->steering == GV_STEERING_TENANT)
+               ? gv_head_find(&request->client->head, "x-data-parallel-rank")
+               : gv_slice_of(NULL, 0);
 }
 
 struct gv_rank_terms gv_rank_terms_of(struct gv_request *request)

@@ -16,6 +16,13 @@
 /* Selects a data-parallel rank of an engine. Sent to every kind of engine; most understand it. */
 #define GV_RANK_HEADER "X-Data-Parallel-Rank"
 
+/** Does GV_RANK_HEADER count? Tenants may not steer, and the strict policy drops the header. Others
+ * may name a rank for a pair too, since the node then writes all fields that go with it. */
+static inline bool gv_rank_header_counts(const struct gv_config *config, bool is_tenant)
+{
+    return !is_tenant && !config->header_policy_strict;
+}
+
 /** The terms for a request of `api` with this value of GV_RANK_HEADER, which may be empty. `body`
  * may name a rank too, or be empty. A rank that is no number is left for the engine to judge. */
 struct gv_rank_terms gv_rank_terms_read(enum gv_api api, struct gv_slice header,

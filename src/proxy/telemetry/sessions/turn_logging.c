@@ -49,6 +49,15 @@ static void describe_waits(const struct gv_request *request, uint64_t now_us,
     }
 }
 
+/* Was `index` a rank of the leg's worker, before the node left the choice to the engine or the
+ * engine lost that rank? */
+static bool was_rank_of(const struct gv_request *request, uint32_t index, const struct gv_leg *leg)
+{
+    char url[GV_WORKER_URL_MAX];
+    return gv_registry_url(request->proxy->shared->registry, index, url) &&
+           gv_slice_is(gv_worker_engine_url(url), leg->endpoint->url);
+}
+
 static void describe_workers(const struct gv_request *request, struct gv_turn_facts *turn,
                              struct gv_slice *texts)
 {
@@ -75,6 +84,9 @@ static void describe_workers(const struct gv_request *request, struct gv_turn_fa
             turn->from_rank = (uint16_t)rank->rank;
             turn->to_rank = (uint16_t)first->reservation.rank;
         }
+        return;
+    }
+    if (before == NULL && was_rank_of(request, plan->session.worker, first)) {
         return;
     }
     /* Where one of two turns has skipped the prefill worker, their first legs differ without a
