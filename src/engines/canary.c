@@ -99,7 +99,7 @@ void gv_canary_send(struct gv_outlier_check *own, const struct gv_worker *target
     if (worker == NULL || own->canary != NULL || now_ms < own->canary_due_at_ms) {
         return;
     }
-    own->canary_rank = target->is_rank ? (int32_t)target->rank : check->endpoint->uri.dp_rank;
+    own->canary_rank = gv_worker_url_rank(target->url);
     own->canary_due_at_ms =
         now_ms + check->probe->shared->config->worker_freeze_ms / GV_FREEZE_POLLS;
     own->has_canary_passed = !send_from(own, worker, gv_engine_find(worker->runtime)->canaries);

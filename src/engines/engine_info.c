@@ -325,18 +325,12 @@ static void check_bootstrap_port(const struct gv_health_check *check,
     }
 }
 
-/* The data-parallel rank that the check's worker, or one of its `ranks`, is; -1: none. */
-static int32_t rank_of(const struct gv_health_check *check, const struct gv_worker *target)
-{
-    return target->is_rank ? (int32_t)target->rank : check->endpoint->uri.dp_rank;
-}
-
 /* Each rank has a port of its own, so a worker that stands for several cannot be named. */
 static void set_peer_port(const struct gv_health_check *check, const struct gv_worker *worker,
                           struct gv_cache_told *reported)
 {
     const struct gv_probe_shared *shared = check->probe->shared;
-    int32_t rank = rank_of(check, worker);
+    int32_t rank = gv_worker_url_rank(worker->url);
     if (check->info.has_peer_tier && reported->rank_count == 1) {
         reported->peer_port =
             gv_kv_pulls_port(worker, shared->config->kv_pulls,
@@ -368,7 +362,7 @@ static void state_batch_limit(const struct gv_health_check *check, const struct 
 {
     const struct gv_probe_shared *shared = check->probe->shared;
     uint32_t ranks = check->info.dp_size > 1 ? check->info.dp_size : 1;
-    uint32_t workers = rank_of(check, target) >= 0 ? ranks : 1;
+    uint32_t workers = gv_worker_url_rank(target->url) >= 0 ? ranks : 1;
     gv_batch_limit_set_prior(shared->load, target->index, GV_SOURCE_ENGINE,
                              check->info.batch_limit * (ranks / workers));
     gv_batch_limit_set_prior(shared->load, target->index, GV_SOURCE_OPERATOR,
@@ -419,7 +413,7 @@ static void describe_target(const struct gv_health_check *check, const struct gv
 {
     report_run(check, target);
     struct gv_cache_told reported =
-        gv_engine_info_cache(&check->info, rank_of(check, target), target->pool);
+        gv_engine_info_cache(&check->info, gv_worker_url_rank(target->url), target->pool);
     if (!target->is_rank) {
         check_bootstrap_port(check, target, reported.bootstrap_port);
     }

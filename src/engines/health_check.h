@@ -498,9 +498,6 @@ void gv_rank_routing_end(struct gv_health_check *check);
 /** Are these two ranks of one engine? They are neighbours in the registry's view. */
 bool gv_ranks_are_siblings(const struct gv_worker *one, const struct gv_worker *other);
 
-/** The rank in the URL of a worker or target; only for one that has a rank. */
-uint32_t gv_rank_of(const struct gv_worker *worker);
-
 /** The check that probes the engine for this worker: its own, unless it is a rank. */
 struct gv_health_check *gv_ranks_leader(struct gv_health_check *check);
 

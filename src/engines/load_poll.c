@@ -128,7 +128,7 @@ static void report_ranks(struct gv_health_check *check, struct gv_rank_range ran
                          const struct gv_engine_load *loads, uint32_t rank_count)
 {
     for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
-        uint32_t rank = gv_rank_of(at);
+        uint32_t rank = (uint32_t)gv_worker_url_rank(at->url);
         for (uint32_t i = 0; i < rank_count; i++) {
             if (loads[i].rank == (uint64_t)check->info.first_rank + rank) {
                 uint32_t before =
@@ -229,7 +229,7 @@ static void note_in_flight(struct gv_health_check *check)
     poll->in_flight = in_flight(check, check->index);
     struct gv_rank_range ranks = polled_ranks(check);
     for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
-        uint32_t rank = gv_rank_of(at);
+        uint32_t rank = (uint32_t)gv_worker_url_rank(at->url);
         if (rank < GV_ENGINE_RANKS_MAX) {
             poll->in_flight_by_rank[rank] = in_flight(check, at->index);
         }

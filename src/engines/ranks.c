@@ -15,14 +15,6 @@ bool gv_ranks_are_siblings(const struct gv_worker *one, const struct gv_worker *
            other->engine != other->index; /* the engine's own URL is no rank */
 }
 
-uint32_t gv_rank_of(const struct gv_worker *worker)
-{
-    uint64_t rank = UINT32_MAX;
-    size_t engine_len = gv_worker_engine_url(worker->url).len;
-    (void)gv_slice_to_u64(gv_slice_text(worker->url + engine_len + 1), &rank); /* behind the '@' */
-    return rank < UINT32_MAX ? (uint32_t)rank : UINT32_MAX;
-}
-
 static bool share_registration(const struct gv_worker *one, const struct gv_worker *other)
 {
     return gv_ranks_are_siblings(one, other) && one->pool == other->pool &&

@@ -24,8 +24,7 @@ static const char *url_of(const struct gv_explain *explain, uint32_t index)
 /* Add the number of the rank that has this index, if one has. */
 static void add_rank(json_t *json, const struct gv_explain *explain, uint32_t index)
 {
-    const struct gv_worker *worker = gv_registry_find_index(explain->view, index);
-    const struct gv_worker *rank = worker != NULL ? gv_worker_find_rank(worker, index) : NULL;
+    const struct gv_worker *rank = gv_registry_find_rank(explain->view, index);
     if (rank != NULL) {
         json_object_set_new(json, "dp_rank", json_integer(rank->rank));
     }

@@ -127,11 +127,11 @@ static bool review_admission(struct gv_mesh *mesh, uint32_t index, uint64_t wall
     if (record->backoff_until != 0 && !was_backing_off &&
         gv_registry_url(mesh->options.registry, index, url)) {
         const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
-        const struct gv_worker *worker = gv_registry_find_index(view, index);
-        const struct gv_worker *rank = worker != NULL ? gv_worker_find_rank(worker, index) : NULL;
+        const struct gv_worker *rank = gv_registry_find_rank(view, index);
         /* Event: Admission control queues nothing for this worker's memory for `seconds`, because
          * that has not helped. `rank` is its data-parallel rank, or -1. */
-        gv_log(GV_LOG_WARN, "admission.backoff", GV_STR("worker", rank != NULL ? worker->url : url),
+        gv_log(GV_LOG_WARN, "admission.backoff",
+               GV_BYTES("worker", rank != NULL ? gv_target_url(rank) : gv_slice_text(url)),
                GV_INT("rank", rank != NULL ? gv_target_rank(rank) : -1),
                GV_UINT("seconds", record->backoff_until - gv_tries_now(swapper.tries, wall_ms)),
                GV_STR("reason", "queueing did not reduce the cache misses, so their cause is not "

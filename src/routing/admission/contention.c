@@ -111,7 +111,8 @@ static double tolerated_share(const struct gv_swapper *swapper, uint32_t worker,
 /* The share of a rank's limit that its running requests take; 0 for any other worker. Ranks that
  * step together generate hardly a token while one of them prefills. So a burst of sessions fills
  * all their caches before any turn has ended, and the first confirmed miss comes minutes later. The
- * engine's own gauge must agree, since the size may be understated. */
+ * engine's gauge, if it has one, must agree, since the size may be understated. An old report does
+ * no harm, because it only bounds the nodes' own count. */
 static double running_share(const struct gv_swapper *swapper, uint32_t worker, double limit)
 {
     struct gv_load load = gv_load_get(swapper->load, worker);

@@ -32,6 +32,15 @@ struct gv_slice gv_worker_engine_url(const char *url)
     return at == NULL ? gv_slice_text(url) : gv_slice_of(url, (size_t)(at - url));
 }
 
+int32_t gv_worker_url_rank(const char *url)
+{
+    const char *at = strrchr(url, '@');
+    uint64_t rank = 0;
+    return at != NULL && gv_slice_to_u64(gv_slice_text(at + 1), &rank) && rank <= INT32_MAX
+               ? (int32_t)rank
+               : -1;
+}
+
 const char *gv_pool_name(enum gv_pool pool)
 {
     GV_ASSERT(pool < GV_POOL_COUNT);

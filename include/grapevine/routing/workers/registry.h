@@ -173,4 +173,7 @@ const struct gv_provider_model *gv_registry_find_provider_model(const struct gv_
  * there is none. */
 const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index);
 
+/** Find the one of any worker's `ranks` that has this index. NULL: there is none. */
+const struct gv_worker *gv_registry_find_rank(const struct gv_registry_view *view, uint32_t index);
+
 #endif

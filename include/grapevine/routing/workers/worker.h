@@ -212,6 +212,10 @@ static inline uint32_t gv_target_worker(const struct gv_worker *target)
 /** The URL of the worker's engine: `url` without a rank ("url@3"). Borrowed. */
 struct gv_slice gv_worker_engine_url(const char *url);
 
+/** The rank in the URL of a target, whether it is one of a worker's `ranks` or a worker of its own;
+ * -1: it has none. */
+int32_t gv_worker_url_rank(const char *url);
+
 /** How operators know a target: by the URL of its worker (borrowed), and its rank or -1. */
 static inline struct gv_slice gv_target_url(const struct gv_worker *target)
 {

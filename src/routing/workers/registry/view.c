@@ -72,6 +72,12 @@ const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *vi
     return NULL;
 }
 
+const struct gv_worker *gv_registry_find_rank(const struct gv_registry_view *view, uint32_t index)
+{
+    const struct gv_worker *worker = gv_registry_find_index(view, index);
+    return worker != NULL ? gv_worker_find_rank(worker, index) : NULL;
+}
+
 const struct gv_provider_model *gv_registry_find_provider_model(const struct gv_registry_view *view,
                                                                 struct gv_slice name)
 {
