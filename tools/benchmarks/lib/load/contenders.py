@@ -22,7 +22,7 @@ from ..routers import install as install_router
 from ..run import BenchmarkError
 from .fleets.engines import Engines
 from .site import Site
-from .workloads.client import DYNAMO_SESSION, SMG_SESSION
+from .workloads.client import DYNAMO_SESSION, SMG_SESSION, VLLM_ROUTER_SESSION
 
 DEFAULT, OFF, ROUND_ROBIN = "grapevine", "off", "round-robin"
 COMPARED = (DEFAULT, ROUND_ROBIN, "smg", "dynamo")  # on public workloads; a chart has its colours in this order
@@ -157,19 +157,19 @@ def start_smg(start: Start) -> Routers:
 
 
 def start_vllm_router(start: Start) -> Routers:
-    """Several of them know nothing of each other."""
+    """Its manual recommends hashing session ids for conversations. Several of them agree by that hash alone."""
     engines = start.engines
     ports = [free_port() for _ in range(start.contender.routers)]
     start.group.environment |= {"HF_HUB_OFFLINE": "1"}
     for port in ports:
-        flags = f"""--policy cache_aware --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
+        flags = f"""--policy consistent_hash --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
             --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()}
             --intra-node-data-parallel-size {engines.ranks} {start.contender.tuning}"""
         router = start.group.start(
             *install_router(VLLM_ROUTER), *flags.split(), "--worker-urls", *engines.urls, name="vllm-router"
         )
         router.wait_until(partial(_has_workers, port, len(engines.urls) * engines.ranks))
-    return Routers(list(map(url_of, ports)))
+    return Routers(list(map(url_of, ports)), session_header=VLLM_ROUTER_SESSION)
 
 
 def start_dynamo(start: Start) -> Routers:

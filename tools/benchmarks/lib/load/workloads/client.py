@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ..figures import Request
 
 MODEL = "mock-model"
-DYNAMO_SESSION, SMG_SESSION = "x-dynamo-session-id", "x-smg-routing-key"
+DYNAMO_SESSION, SMG_SESSION, VLLM_ROUTER_SESSION = "x-dynamo-session-id", "x-smg-routing-key", "x-session-id"
 CONTENT = re.compile(rb'"content": ?"((?:[^"\\]|\\.)+)"')
 
 
