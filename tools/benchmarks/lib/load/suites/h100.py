@@ -7,7 +7,7 @@ from ..fleets.simulated_gpus import SimulatedGpus
 from ..reports.tables import CACHED, CHATS, FAILED, LONGEST, MEDIAN, PER_MINUTE, RUNS, TAIL, TOKENS, Column, Measure
 from ..store import Record
 from ..workloads.own import Crowd
-from ..workloads.senders import Agents
+from ..workloads.senders import Agents, Chats
 from .suite import Load, Suite
 
 SECONDS = 240
@@ -58,6 +58,12 @@ UNFITTED: Loads = {
     "dp-aware-1.3": (("ranks",), 96, ByRank("h100-research-by-rank", RESEARCH)),
 }
 
+# With some of the above, these judge a change of admission control.
+MIXED: Loads = {
+    "moe-60-chats": (("moe",), 60, Crowd("h100-long-and-chats", LONG, Chats(gap_s=5, prompt_tokens=4000))),
+    "hybrid-100": (("hybrid",), 100, Crowd("h100-long", LONG)),
+}
+
 # For one and two engines of eight ranks: agents at so many times the caches, and prompts that never return.
 BY_RANK: Loads = {
     **{
@@ -85,6 +91,5 @@ def suite(engine: str) -> Suite:
     columns: list[Column | Measure] = []
     for measure in (PER_MINUTE, TOKENS, CACHED, MEDIAN, TAIL, LONGEST):
         columns += [measure, measure.spread("spread")]
-    columns += CHATS if any(crowd.chats for _, _, crowd in LOADS.values()) else ()
-    columns += [FAILED, RUNS, Column("GPUs waited, %", _lost_percent)]
-    return Suite("h100.jsonl", loads_of({**LOADS, **BY_RANK}, engine), columns, SECONDS)
+    columns += [*CHATS, FAILED, RUNS, Column("GPUs waited, %", _lost_percent)]
+    return Suite("h100.jsonl", loads_of({**LOADS, **UNFITTED, **MIXED, **BY_RANK}, engine), columns, SECONDS)
