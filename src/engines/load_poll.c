@@ -70,6 +70,7 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
         .at_ms = gv_health_check_now_ms(check),
         .running = load->running,
         .waiting = load->waiting,
+        .deferred = load->deferred,
         .foreign = all > ours ? (uint32_t)(all - ours) : 0,
         .usage_permille =
             load->has_usage ? (uint32_t)(load->usage * 1000 + 0.5) : GV_LOAD_USAGE_UNKNOWN,
@@ -92,6 +93,7 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
     for (uint32_t i = 0; i < rank_count; i++) {
         sum.running += loads[i].running;
         sum.waiting += loads[i].waiting;
+        sum.deferred += loads[i].deferred;
         sum.used_tokens += loads[i].used_tokens;
         sum.prompt_tokens += loads[i].prompt_tokens;
         sum.generated_tokens += loads[i].generated_tokens;

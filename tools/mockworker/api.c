@@ -202,6 +202,14 @@ static enum gv_err write_gauges(const struct mock_worker *worker, uint32_t rank,
         err = gv_buf_append_format(out, "%s:%s{%s=\"%u\",model_name=\"%s\"} %.6f\n", prefix,
                                    names[i], label, (unsigned)rank, model, values[i]);
     }
+    for (int i = 0; i < 2 && err == GV_OK && vllm; i++) {
+        err = gv_buf_append_format(
+            out,
+            "vllm:num_requests_waiting_by_reason{engine=\"%u\",model_name=\"%s\","
+            "reason=\"%s\"} %u.0\n",
+            (unsigned)rank, model, i == 0 ? "capacity" : "deferred",
+            i == 0 ? load.waiting - load.deferred : load.deferred);
+    }
     if (err == GV_OK && vllm) {
         err = gv_buf_append_format(
             out,

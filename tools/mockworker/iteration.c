@@ -179,6 +179,7 @@ static bool admit(struct sched *sched, struct iteration *iteration, struct sched
 static void admit_waiting(struct sched *sched, struct iteration *iteration)
 {
     struct gv_list *next = sched->queue.next;
+    sched->deferred_count = 0;
     while (!iteration->has_preempted && iteration->budget > 0 && next != &sched->queue &&
            iteration->sequences < sched->limits.max_running) {
         struct sched_request *request = request_at(next);
@@ -191,6 +192,7 @@ static void admit_waiting(struct sched *sched, struct iteration *iteration)
         if (is_blocked ? sched->limits.keeps_order : !admit(sched, iteration, request)) {
             return;
         }
+        sched->deferred_count += is_blocked;
     }
 }
 

@@ -338,10 +338,11 @@ void sched_flush(struct sched *sched)
 
 struct sched_load sched_load(const struct sched *sched, uint64_t now_us)
 {
-    struct sched_load load = {.running = sched->running_count,
-                              .waiting = sched->waiting_count,
-                              .used_tokens =
-                                  sched->ops->held(sched->cache) + sched->reserved_tokens};
+    struct sched_load load = {
+        .running = sched->running_count,
+        .waiting = sched->waiting_count,
+        .deferred = (uint32_t)min_u64(sched->deferred_count, sched->waiting_count),
+        .used_tokens = sched->ops->held(sched->cache) + sched->reserved_tokens};
     for (uint32_t i = 0; i < sched->running_count; i++) {
         uint32_t extra = sched->running[i]->extra_sequences;
         uint32_t started = (uint32_t)min_u64(extra, sched->limits.max_running - load.running);

@@ -134,6 +134,7 @@ struct sched {
     uint32_t reserved_count;  /* requests, between sched_reserve() and sched_unreserve() */
     uint64_t reserved_tokens; /* of their prompts, beyond what they hold in the cache */
     uint32_t arriving_count;
+    uint32_t deferred_count; /* that the last iteration has passed over for their adapters */
     uint64_t preemption_count;
     uint32_t adapters[SCHED_ADAPTERS_MAX]; /* the most recently used first; 0 ends them */
     uint64_t adapter_load_count;
@@ -157,6 +158,7 @@ enum sched_event {
 /* The load that an engine reports. */
 struct sched_load {
     uint32_t running, waiting;
+    uint32_t deferred;    /* of the waiting ones */
     uint64_t used_tokens; /* of KV memory, by running requests */
 };
 

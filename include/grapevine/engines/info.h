@@ -103,8 +103,9 @@ struct gv_engine_info {
 /* The load of one rank. */
 struct gv_engine_load {
     uint32_t rank;
-    uint32_t running; /* requests */
-    uint32_t waiting; /* requests */
+    uint32_t running;  /* requests */
+    uint32_t waiting;  /* requests */
+    uint32_t deferred; /* see struct gv_load_report */
     bool has_usage;
     double usage;         /* share of the KV cache in use, 0 to 1; meaningful when has_usage */
     uint64_t used_tokens; /* of the KV cache; 0: unknown */

@@ -181,6 +181,9 @@ static void add_value(struct gv_engine_load *load, enum gv_scrape_measure measur
     case GV_SCRAPE_WAITING:
         load->waiting = add_capped(load->waiting, value);
         break;
+    case GV_SCRAPE_DEFERRED:
+        load->deferred = add_capped(load->deferred, value);
+        break;
     case GV_SCRAPE_USAGE:
         load->has_usage = true;
         load->usage = value < 1 ? value : 1;
@@ -200,6 +203,13 @@ static void add_value(struct gv_engine_load *load, enum gv_scrape_measure measur
     }
 }
 
+static bool is_of(const struct gv_scrape_sample *sample, const struct gv_scrape_gauge *gauge)
+{
+    size_t len = strcspn(gauge->name, " ");
+    return sample->name.len == len && memcmp(sample->name.data, gauge->name, len) == 0 &&
+           (gauge->name[len] == '\0' || gv_scrape_has_label(sample, gauge->name + len + 1));
+}
+
 uint32_t gv_scrape_loads(struct gv_slice text, const struct gv_scrape_gauge *gauges,
                          const char *rank_label, struct gv_engine_load *loads)
 {
@@ -207,7 +217,7 @@ uint32_t gv_scrape_loads(struct gv_slice text, const struct gv_scrape_gauge *gau
     struct gv_scrape_sample sample;
     while (gv_scrape_next(&text, &sample)) {
         const struct gv_scrape_gauge *gauge = gauges;
-        while (gauge->name != NULL && !gv_slice_is(sample.name, gauge->name)) {
+        while (gauge->name != NULL && !is_of(&sample, gauge)) {
             gauge += 1;
         }
         if (gauge->name == NULL) {

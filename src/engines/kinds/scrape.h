@@ -20,6 +20,7 @@ struct gv_scrape_sample {
 enum gv_scrape_measure {
     GV_SCRAPE_RUNNING = 0, /* requests */
     GV_SCRAPE_WAITING,     /* requests */
+    GV_SCRAPE_DEFERRED,    /* those of them that do not wait for room */
     GV_SCRAPE_USAGE,       /* share of the KV cache in use, 0 to 1 */
     GV_SCRAPE_PROMPT,      /* prompt tokens */
     GV_SCRAPE_GENERATED,   /* output tokens */
@@ -28,7 +29,7 @@ enum gv_scrape_measure {
 };
 
 struct gv_scrape_gauge {
-    const char *name; /* NULL ends a list */
+    const char *name; /* NULL ends a list. After a space, it may have a label that samples need. */
     enum gv_scrape_measure measure;
 };
 

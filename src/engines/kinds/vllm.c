@@ -342,6 +342,7 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
     static const struct gv_scrape_gauge gauges[] = {
         {"vllm:num_requests_running", GV_SCRAPE_RUNNING},
         {"vllm:num_requests_waiting", GV_SCRAPE_WAITING},
+        {"vllm:num_requests_waiting_by_reason reason=\"deferred\"", GV_SCRAPE_DEFERRED},
         {"vllm:kv_cache_usage_perc", GV_SCRAPE_USAGE},
         {"vllm:gpu_cache_usage_perc", GV_SCRAPE_USAGE}, /* in older versions */
         {"vllm:prompt_tokens_total", GV_SCRAPE_PROMPT},

@@ -51,6 +51,7 @@ static void write_report(const struct gv_load_report *from, uint64_t now_ms,
     report->age_ms = age_ms < UINT32_MAX ? (uint32_t)age_ms : UINT32_MAX;
     report->running = from->running;
     report->waiting = from->waiting;
+    report->deferred = from->deferred;
     report->foreign = from->foreign;
     report->has_usage = from->usage_permille <= 1000;
     report->usage_permille = report->has_usage ? from->usage_permille : 0;

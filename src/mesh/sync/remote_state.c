@@ -101,6 +101,7 @@ static void forward_report(struct gv_mesh *mesh, uint32_t index, const Mesh__Eng
         .at_ms = now_ms > age_ms ? now_ms - age_ms : 1,
         .running = from->running,
         .waiting = from->waiting,
+        .deferred = from->deferred,
         .foreign = foreign_of(from, gv_load_get(mesh->options.load, index)),
         .usage_permille = has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
         .progress = from->progress,

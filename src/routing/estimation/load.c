@@ -171,7 +171,9 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     bool is_copy = !next.is_own && next.progress != 0 && next.progress == last.progress &&
                    next.waiting == last.waiting;
     if (!is_copy) {
-        gv_batch_limit_observe(table, worker, next.running, next.waiting,
+        /* Deferred requests would wait in an empty batch too. */
+        uint32_t queued = next.waiting > next.deferred ? next.waiting - next.deferred : 0;
+        gv_batch_limit_observe(table, worker, next.running, queued,
                                was_prefilling(table, worker, &last, report) ||
                                    waits_for_prompts(table, worker, report));
     }

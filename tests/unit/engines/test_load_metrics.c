@@ -41,6 +41,17 @@ static void the_requests_of_all_series_of_a_rank_are_summed(void)
     }
 }
 
+static void deferred_requests_are_told_from_those_that_wait_for_room(void)
+{
+    const char *text = "vllm:num_requests_waiting{engine=\"0\"} 7\n"
+                       "vllm:num_requests_waiting_by_reason{engine=\"0\",reason=\"capacity\"} 2\n"
+                       "vllm:num_requests_waiting_by_reason{engine=\"0\",reason=\"deferred\"} 5\n"
+                       "vllm:num_requests_waiting_by{engine=\"0\",reason=\"deferred\"} 50\n";
+    CU_ASSERT_EQUAL_FATAL(read_metrics("vllm", text), 1);
+    CU_ASSERT_EQUAL(loads[0].waiting, 7);
+    CU_ASSERT_EQUAL(loads[0].deferred, 5);
+}
+
 static void the_tokens_of_all_series_are_summed(void)
 {
     CU_ASSERT_EQUAL_FATAL(read_metrics("vllm",
@@ -68,4 +79,5 @@ static void a_sum_of_requests_does_not_wrap(void)
 }
 
 GV_SUITE("engines/load_metrics", GV_CASE(the_requests_of_all_series_of_a_rank_are_summed),
+         GV_CASE(deferred_requests_are_told_from_those_that_wait_for_room),
          GV_CASE(the_tokens_of_all_series_are_summed), GV_CASE(a_sum_of_requests_does_not_wrap))

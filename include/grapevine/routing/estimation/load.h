@@ -63,6 +63,7 @@ struct gv_load_report {
      * a word, so both are from one poll. The counters wrap around; 0: unknown. */
     uint32_t queried_tokens, prefilled_tokens;
     uint32_t generated_tokens;
+    uint32_t deferred; /* those of `waiting` that need an adapter's slot or a KV transfer first */
 };
 
 /** The reported sequences beyond one for each request of the cluster. Only the engine knows how
