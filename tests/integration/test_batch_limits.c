@@ -7,7 +7,8 @@
 
 static int job[JOB_REQUESTS];
 
-static int send_chat(uint16_t port, const char *priority, const char *system, int tokens)
+static int send_to_model(uint16_t port, const char *model, const char *priority, const char *system,
+                         int tokens)
 {
     static int number;
     char headers[80], body[2400];
@@ -15,10 +16,15 @@ static int send_chat(uint16_t port, const char *priority, const char *system, in
                    priority);
     (void)snprintf(
         body, sizeof body,
-        "{\"model\":\"mock-model\",\"max_tokens\":%d,\"stream\":true,\"messages\":["
+        "{\"model\":\"%s\",\"max_tokens\":%d,\"stream\":true,\"messages\":["
         "{\"role\":\"system\",\"content\":\"%s\"},{\"role\":\"user\",\"content\":\"%d\"}]}",
-        tokens, system, ++number);
+        model, tokens, system, ++number);
     return gv_talk_post_with(port, "/v1/chat/completions", headers, body);
+}
+
+static int send_chat(uint16_t port, const char *priority, const char *system, int tokens)
+{
+    return send_to_model(port, "mock-model", priority, system, tokens);
 }
 
 static void begin_job(const struct gv_world_node *node, int tokens)
@@ -126,6 +132,58 @@ static void an_engine_that_arrives_later_gets_its_part_of_ordinary_requests(void
     gv_world_end(&world);
 }
 
+static void requests_that_waited_for_a_start_are_shared_with_the_engines_that_follow(void)
+{
+    for (int i = 0; i < 4; i++) {
+        gv_world_init(&world, 4,
+                      FLAGS(TIMED(i % 2 == 0 ? "vllm" : "sglang"), "--max-running", "8"));
+        gv_world_add_cluster(&world, i < 2 ? 1 : 3,
+                             FLAGS("--worker-wait-secs", "120", "--scaling-engine-requests",
+                                   i % 2 == 0 ? "8" : "100"));
+        for (size_t k = 0; k < world.worker_count; k++) {
+            gv_process_kill(&world.workers[k].process);
+        }
+        gv_test_outlast_ms(20000);
+        for (size_t k = 0; k < JOB_REQUESTS; k++) {
+            job[k] = send_chat(world.nodes[k % world.node_count].port, "default", "", 50);
+        }
+        for (size_t k = 0; k < world.worker_count; k++) {
+            gv_test_outlast_ms(k < 2 ? 6000 : 0);
+            gv_world_restart_worker(&world, &world.workers[k]);
+        }
+        gv_test_outlast_ms(60000);
+        for (size_t k = 0; k < JOB_REQUESTS; k++) {
+            expect_whole(job[k]);
+        }
+        for (size_t k = 0; k < world.worker_count; k++) {
+            GV_ASSERT_THAT(gv_world_stat(&world.workers[k], "requests"), >=, JOB_REQUESTS / 8);
+        }
+        gv_world_end(&world);
+    }
+}
+
+/* One node polls, and the others hear of it. */
+static void requests_that_wait_for_an_adapter_show_no_batch_limit(void)
+{
+    gv_world_init(&world, 1, FLAGS(TIMED("vllm"), "--adapters", "2", "--max-loras", "1"));
+    gv_world_add_cluster(&world, 3, NULL);
+    for (int i = 0; i < 12; i++) {
+        job[i] =
+            send_to_model(world.nodes[0].port, i < 3 ? "lora-0" : "lora-1", "default", "", 1000);
+        gv_test_outlast_ms(100);
+    }
+    gv_test_outlast_ms(35000); /* three polls */
+    for (int i = 0; i < 3; i++) {
+        struct gv_reply reply = gv_talk_ask(world.nodes[i].port, "GET", WORKERS, NULL, NULL);
+        GV_ASSERT_CONTAINS(reply.body, "\"waiting\":9,");
+        GV_ASSERT_CONTAINS(reply.body, "\"batch_limit\":{\"requests\":null,");
+    }
+    for (int i = 0; i < 12; i++) {
+        close(job[i]);
+    }
+    gv_world_end(&world);
+}
+
 static void an_engine_outgrows_a_low_prior_with_or_without_polls(void)
 {
     for (int i = 0; i < 2; i++) {
@@ -149,4 +207,6 @@ GV_VIRTUAL_SUITE(
     GV_CASE(a_chat_overtakes_the_first_job_if_the_operator_or_the_engine_states_the_limit),
     GV_CASE(neither_a_new_engine_nor_a_new_node_flushes_the_queue),
     GV_CASE(an_engine_that_arrives_later_gets_its_part_of_ordinary_requests),
+    GV_CASE(requests_that_waited_for_a_start_are_shared_with_the_engines_that_follow),
+    GV_CASE(requests_that_wait_for_an_adapter_show_no_batch_limit),
     GV_CASE(an_engine_outgrows_a_low_prior_with_or_without_polls))

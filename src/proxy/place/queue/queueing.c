@@ -353,6 +353,14 @@ static bool should_park(struct gv_request *request)
 
 /* ---- one try to place the request ---- */
 
+/* Such requests must not all go to the first engine that starts, since more may follow. */
+static bool has_awaited_engine(const struct gv_request *request)
+{
+    const struct gv_queueing *queueing = &request->queueing;
+    return request->proxy->shared->config->worker_wait_ms > 0 &&
+           (queueing->state == GV_QUEUEING_PARKED || queueing->parked_before_ms > 0);
+}
+
 static enum gv_problem park(struct gv_request *request)
 {
     if (request->queueing.state == GV_QUEUEING_QUEUED) {
@@ -441,6 +449,7 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
         may_wait ? gv_queues_status(request->proxy->shared->queues, queueing->key,
                                     &queueing->queued, gv_clock_wall_ms())
                  : exempt;
+    queue_status.yields_slots |= may_wait && has_awaited_engine(request) && !queue_status.is_urgent;
     end = may_wait && queue_status.position == GV_POSITION_EXEMPT ? GV_QUEUE_EXIT_OFF : end;
     enum gv_problem problem = GV_PROBLEM_NONE;
     if (gv_placement_keeps_waiting(&request->proxy->placement, &request->plan, &queue_status) &&
