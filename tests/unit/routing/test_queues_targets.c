@@ -75,6 +75,37 @@ static void requests_go_by_deadline_and_those_without_one_by_arrival(void)
     }
 }
 
+static void a_distant_deadline_passes_nobody(void)
+{
+    static const uint32_t asked_ms[] = {1000 + GV_QUEUE_PERIOD_MS, 300000, GV_TTFT_TARGET_MAX_MS};
+    for (uint32_t i = 0; i < 6; i++) {
+        start(i % 2);
+        for (uint32_t k = 0; k < 4; k++) {
+            join(k, 0, 0, k % 2 == 0 ? 0 : asked_ms[i / 2]);
+            (void)advance(100);
+        }
+        for (uint32_t k = 0; k < 4; k++) {
+            CU_ASSERT_EQUAL(first(), k);
+            release(&waiters[k], 1);
+        }
+        end(waiters, COUNT);
+    }
+}
+
+static void a_deadline_counts_once_it_is_near_also_between_nodes(void)
+{
+    start(true);
+    join(0, 0, 0, GV_QUEUE_PERIOD_MS + 1000);
+    struct gv_queue_notice older = notice_of(0, GV_PRIORITY_DEFAULT, wall_ms - 5000);
+    older.first_lane = GV_LANE_UNTIMED;
+    gv_queues_apply_notice(queues, 1, &older, wall_ms);
+    (void)advance(999);
+    CU_ASSERT_FALSE(is_first(&waiters[0]));
+    (void)advance(1);
+    CU_ASSERT(is_first(&waiters[0]));
+    end(waiters, COUNT);
+}
+
 static void a_deadline_passes_no_other_tenant_and_no_higher_class(void)
 {
     start(true);
@@ -240,6 +271,8 @@ static void a_request_borrows_credit_only_just_before_its_deadline_and_within_th
 
 GV_SUITE("routing/queues_targets",
          GV_CASE(requests_go_by_deadline_and_those_without_one_by_arrival),
+         GV_CASE(a_distant_deadline_passes_nobody),
+         GV_CASE(a_deadline_counts_once_it_is_near_also_between_nodes),
          GV_CASE(a_deadline_passes_no_other_tenant_and_no_higher_class),
          GV_CASE(nodes_compare_deadlines_unless_one_of_them_is_older),
          GV_CASE(a_late_request_lets_others_pass_unless_sessions_take_turns),

@@ -81,8 +81,10 @@ struct gv_queued *gv_deadlines_next(struct gv_queue_flow *flow, uint64_t wall_ms
     struct gv_queued *earliest = gv_deadlines_earliest(flow, wall_ms);
     uint32_t target_ms = oldest->target_ms;
     double patience_ms = target_ms > 0 ? fmin(target_ms, GV_QUEUE_PERIOD_MS) : GV_QUEUE_PERIOD_MS;
-    bool is_starved = (double)since(oldest->since_ms, wall_ms) >
-                      fmax(STARVED_WAITS * mean_wait_ms(flow), patience_ms);
-    *lane = is_starved ? GV_LANE_STARVED : earliest != NULL ? GV_LANE_TIMELY : GV_LANE_UNTIMED;
+    double long_wait_ms = STARVED_WAITS * mean_wait_ms(flow);
+    bool is_starved = (double)since(oldest->since_ms, wall_ms) > fmax(long_wait_ms, patience_ms);
+    bool is_pressing = earliest != NULL && (double)since(wall_ms, gv_deadline_of(earliest)) <=
+                                               fmax(long_wait_ms, GV_QUEUE_PERIOD_MS);
+    *lane = is_starved ? GV_LANE_STARVED : is_pressing ? GV_LANE_TIMELY : GV_LANE_UNTIMED;
     return *lane == GV_LANE_TIMELY ? earliest : oldest;
 }

@@ -4,7 +4,8 @@
  * Requests with a TTFT target go first, by earliest deadline, and the others by arrival. Under
  * overload that alone would make all requests late, since each waits behind others that are late
  * already. So one that cannot meet its target any more counts as having none. Nobody starves,
- * because a request that has waited far longer than the others goes before all.
+ * because a request that has waited far longer than the others goes before all. A deadline that is
+ * further away than such a wait does not count yet: the order of arrival will meet it.
  *
  * While sessions take turns, late requests keep their place. Most turns are on time then without
  * waiting, and a session that overtook the late ones would only undo its own suspension.
