@@ -1,6 +1,7 @@
 /* test_lab_calibration.c - the simulator agrees with real vLLM on simulated GPUs. */
 #include "lab_command.h"
 #include "support/suite.h"
+#include <math.h>
 
 #define SEEDS  3
 #define COMMON "--agents coding --routers 1 --shared-tokens 3000 --look-ms 100 "
@@ -70,6 +71,48 @@ static void the_same_overload_corrects_a_size_that_is_twice_the_truth(void)
     }
 }
 
+/* The geometric mean of the turns with admission control, as a multiple of those without. */
+static double gain_of(const char *load)
+{
+    double product = 1;
+    for (int seed = 1; seed <= SEEDS; seed++) {
+        char flags[512];
+        (void)snprintf(flags, sizeof flags, "%s --routers %d", load, seed);
+        run(flags, "prefix_cost", 300 + seed);
+        product *= printed_number("turns_per_minute");
+        run(flags, "prefix_cost/off", 300 + seed);
+        product /= printed_number("turns_per_minute");
+    }
+    return pow(product, 1.0 / SEEDS);
+}
+
+/* The engine's queue delays the first confirmed miss by over a minute. */
+static void a_sudden_overload_is_limited_before_its_misses_are_confirmed(void)
+{
+    static const char *const loads[] = {"", "--chats 0.2 --chat-tokens 4000",
+                                        "--engines 2 --users 120"};
+    for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
+        char flags[448];
+        (void)snprintf(flags, sizeof flags, LONG "--ramp-s 30 --seconds 240 --warm-up-s 80 %s",
+                       loads[i]);
+        GV_ASSERT_THAT(gain_of(flags), >=, 1.7);
+    }
+}
+
+/* The engine computes its whole cache in two seconds. */
+static void turns_that_outlast_a_fill_of_the_cache_lose_nothing(void)
+{
+    for (int users = 20; users <= 40; users += 10) {
+        char flags[320];
+        (void)snprintf(flags, sizeof flags,
+                       "--agents coding --engines 1 --cache-tokens 16384 --prefill 8000 "
+                       "--shared-tokens 0 --first-tokens 800-1200 --growth-tokens 60 --turns 8-16 "
+                       "--pause-s 1-2 --decode-ms 25 --users %d",
+                       users);
+        GV_ASSERT_THAT(gain_of(flags), >=, 0.95);
+    }
+}
+
 static void flags_that_such_engines_would_ignore_are_refused(void)
 {
     static const char *const rows[][2] = {
@@ -88,4 +131,6 @@ static void flags_that_such_engines_would_ignore_are_refused(void)
 GV_SUITE("sim/lab_calibration", GV_CASE(turns_hits_and_ttft_are_those_of_real_vllm),
          GV_CASE(a_sudden_overload_with_late_first_tokens_leaves_a_true_size_alone),
          GV_CASE(the_same_overload_corrects_a_size_that_is_twice_the_truth),
+         GV_CASE(a_sudden_overload_is_limited_before_its_misses_are_confirmed),
+         GV_CASE(turns_that_outlast_a_fill_of_the_cache_lose_nothing),
          GV_CASE(flags_that_such_engines_would_ignore_are_refused))

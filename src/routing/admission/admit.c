@@ -9,9 +9,8 @@
 /* While waits are short, throughput matters more than fairness. So a part of the swap share applies
  * at first, rising linearly to all of it when the longest wait reaches this time. Clients begin to
  * give up soon after. A mere wait for prefill saves no work, so there all of it applies at once. */
-#define FULL_SHARE_MS    200000.0
-#define FIRST_PART       0.6
-#define FIRST_PART_FIXED 0.5 /* of a --swap-share that the operator has given */
+#define FULL_SHARE_MS 200000.0
+#define FIRST_PART    0.6
 /* Limit of queues: The fraction of the engines' time that swaps take for a TTFT target, unless
  * --swap-share is given. Beyond: The target is given up, since prefills would only queue in the
  * engines. */
@@ -59,33 +58,6 @@ static bool find_room(const struct gv_applicant *applicant, uint32_t chosen, boo
     return has_any;
 }
 
-/* Mark the candidate at which a session without room does least harm: it waits there for the
- * prompts ahead of it, and what exceeds the limit is computed again later. */
-static void find_least_crowded(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open)
-{
-    uint32_t best = chosen;
-    double least_bytes = INFINITY;
-    for (uint32_t i = 0; i < applicant->request->eligible_count; i++) {
-        struct gv_working_set set = gv_applicant_working_set(applicant, i);
-        double bytes = (double)applicant->facts->queued_bytes[i] +
-                       gv_applicant_bytes(applicant, i) +
-                       ((double)set.blocks - (double)set.limit) * applicant->swapper.block_bytes;
-        if (bytes < least_bytes && may_enter(applicant, i, chosen)) {
-            least_bytes = bytes;
-            best = i;
-        }
-        is_open[i] = false;
-    }
-    is_open[best] = true;
-}
-
-/* Such a request evicts little wherever it goes, but the least crowded worker may have a long
- * prefill ahead of it. So it stays with the policy's choice. */
-static bool is_urgent_and_quick(const struct gv_applicant *applicant, uint32_t chosen)
-{
-    return applicant->queue->is_urgent && gv_budgets_is_prefill_short(applicant, chosen);
-}
-
 /* The share of a batch that the request takes, as engine time. */
 static double slot_ms(const struct gv_applicant *applicant, uint32_t candidate)
 {
@@ -118,8 +90,8 @@ static double swap_share(const struct gv_applicant *applicant, uint32_t candidat
     const struct gv_queue_status *queue = applicant->queue;
     double share = options->swap_share;
     if (applicant->is_contended || queue->yields_slots) {
-        double first = options->is_share_fixed ? FIRST_PART_FIXED : FIRST_PART;
-        share *= first + (1 - first) * fmin((double)queue->longest_wait_ms / FULL_SHARE_MS, 1);
+        double waited = fmin((double)queue->longest_wait_ms / FULL_SHARE_MS, 1);
+        share *= FIRST_PART + (1 - FIRST_PART) * waited;
     }
     if (applicant->is_contended && !options->is_share_fixed) {
         uint32_t worker = applicant->facts->index[candidate];
@@ -233,11 +205,6 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     if (queue.position == GV_POSITION_FIRST && (queue.yields_slots || !applicant.is_member)) {
         hold->cost_ms = cost_ms(&applicant, chosen);
         hold->is_forced = hold->reason != GV_HOLD_NONE && queue.credit_ms >= hold->cost_ms;
-        if (hold->is_forced && hold->reason != GV_HOLD_SLOTS && applicant.is_contended &&
-            may_move(&applicant) && !is_urgent_and_quick(&applicant, chosen)) {
-            find_least_crowded(&applicant, chosen, is_open);
-            must_move = true;
-        }
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
     }
     if (hold->reason != GV_HOLD_NONE) {

@@ -188,7 +188,7 @@ static void find_history(struct gv_applicant *applicant)
     history->pause_s = pause_of(applicant);
     double idle_s = (double)gv_tries_now(applicant->swapper.tries, request->wall_ms) -
                     history->recall.stamp - waited_s(request);
-    history->idle_s = (uint32_t)fmin(fmax(idle_s, 0), set->horizon_s);
+    history->idle_s = (uint32_t)fmin(fmax(idle_s, 0), 2.0 * set->horizon_s);
     if (!is_own &&
         (!history->is_document || !applicant->is_contended || is_system_prompt(applicant))) {
         return;

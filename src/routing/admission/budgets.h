@@ -15,8 +15,4 @@ enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint3
  * requests have of all candidates' time? */
 bool gv_budgets_let_pass(const struct gv_applicant *applicant, uint32_t candidate);
 
-/** Does the request take as little time to prefill as a short one, whatever its share of the cache?
- */
-bool gv_budgets_is_prefill_short(const struct gv_applicant *applicant, uint32_t candidate);
-
 #endif

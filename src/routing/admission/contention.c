@@ -13,8 +13,10 @@
 /* Requests wait above a contention of 1. The rest carries admission over a gap in the queue. */
 #define CONTENTION_MAX 2.0
 /* A slow decode step on a GPU. The measured TPOT also includes the prefills of other requests, so
- * without this bound, each miss would slow responses and thereby raise the tolerance for misses. */
+ * without this bound, thrashing would make turns seem too slow to protect. */
 #define STEP_MAX_MS 40.0
+/* A turn and its pause may take this share of the time in which the engine fills its cache. */
+#define QUICK_TURN_SHARE 0.8
 
 /* A trial lasts until histories of this many times the limit have returned. It fails if the later
  * half miss more than FAILED_SHARE as often as those beyond the limit. */
@@ -88,24 +90,19 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
     trial->began_at = now;
 }
 
-/* Have misses just lowered the limit to below the working set? They did not count as contested
- * while the cache seemed large enough. */
-static bool has_shrunk(const struct gv_swapper *swapper, uint32_t worker, double limit,
-                       uint64_t wall_ms)
-{
-    return limit < FAILED_SHARE * gv_load_swap_state(swapper->load, worker)->trial.limit &&
-           gv_engine_cache_evicts(gv_load_cache(swapper->load, worker)) &&
-           (double)gv_working_set_of(swapper, NULL, worker, wall_ms).blocks > limit;
-}
-
-/* The share of its time that an engine may lose to misses before queueing pays. Memory that is kept
- * for paused sessions makes the batch smaller. That cost grows with the time of a response,
- * compared with the prefill of the whole cache, and is small until the two are alike. */
-static double tolerated_share(const struct gv_swapper *swapper, uint32_t worker, double fill_ms)
+/* Does it pay to keep paused sessions cached? Their memory is missing from the batch for a pause,
+ * and the limit leaves some unused during each response. That must be worth less than the prefill
+ * which it saves, so a turn must take clearly less time than `fill_ms`, in which the engine
+ * computes its whole cache.
+ *
+ * A cache of 300,000 tokens fills in 20 s at 15,000 tokens a second. Pauses of 3 s and responses of
+ * 200 tokens at 20 ms make a turn of 7 s, which pays. With responses of 800 tokens, 19 s do not. */
+static bool is_turn_quick(const struct gv_swapper *swapper, uint32_t worker, double fill_ms)
 {
     struct gv_service_time service = gv_load_belief(swapper->load, worker).service;
     double response_ms = service.answer_tokens * fmin(service.token_ms, STEP_MAX_MS);
-    return GV_TOLERATED_SHARE + pow(response_ms / fill_ms, 2);
+    double pause_ms = 1000 * gv_load_swap_state(swapper->load, worker)->mean_pause_s;
+    return pause_ms + response_ms < QUICK_TURN_SHARE * fill_ms;
 }
 
 /* The share of a rank's limit that its running requests take; 0 for any other worker. Ranks that
@@ -132,11 +129,12 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
     double limit = (double)gv_working_set_bounds(swapper, worker, wall_ms).limit;
     double passed_ms = fmax((double)wall_ms - (double)state->averaged_at_ms, 0);
     double fill_ms = limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
-    double drained = tolerated_share(swapper, worker, fill_ms) * passed_ms / fill_ms;
-    double level = gv_contention_of(swapper->load, worker);
-    level = fmax(level - drained, 0) + (double)added[GV_TRAFFIC_CONTESTED] / limit;
+    double drained = GV_TOLERATED_SHARE * passed_ms / fill_ms;
+    double level = fmax(gv_contention_of(swapper->load, worker) - drained, 0);
+    if (is_turn_quick(swapper, worker, fill_ms)) {
+        level += (double)added[GV_TRAFFIC_CONTESTED] / limit;
+    }
     level = fmax(level, running_share(swapper, worker, limit));
-    level = has_shrunk(swapper, worker, limit, wall_ms) ? CONTENTION_MAX : level;
     run_trial(swapper, worker, added, wall_ms);
     if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {
         level = 0;

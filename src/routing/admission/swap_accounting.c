@@ -4,7 +4,7 @@
 #include "routing/admission/admission_internal.h"
 #include "routing/placement/counting.h"
 
-/* A confirmed miss counts this many times, since more are on their way when it becomes known. */
+/* A miss counts this many times, since more are on their way when it becomes known. */
 #define MISS_WEIGHT 3.0
 
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
@@ -117,6 +117,39 @@ static uint64_t kv_bytes_of(const struct gv_plan *plan, const struct gv_decision
     return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared_bytes : 0);
 }
 
+/* Will the history of a request that is being sent miss for lack of room? An overloaded engine
+ * confirms that only a minute later, when it has worked off its queue. A stated size may be wrong,
+ * so the engine must also report a queue and full memory, which leaves none for paused sessions.
+ * That says nothing of a farther tier. */
+static bool will_miss(const struct gv_swapper *swapper, const struct gv_decision *decision,
+                      struct gv_working_set set)
+{
+    const struct gv_session_history *history = &decision->hold.history;
+    struct gv_load_report report;
+    return !history->is_document && history->worker == decision->worker &&
+           history->pressure_blocks > set.limit && history->recall.upto <= set.limit &&
+           history->pause_s <= set.horizon_s &&
+           gv_load_heard(swapper->load, history->worker, &report) && report.waiting > 0 &&
+           report.usage_permille != GV_LOAD_USAGE_UNKNOWN &&
+           report.usage_permille >= 1000 * GV_FILLED_SHARE &&
+           gv_engine_cache_told(gv_load_cache(swapper->load, history->worker)).farthest ==
+               GV_TIER_DEVICE;
+}
+
+/* Such a miss stands for all that exceeds the limit. */
+static void add_foreseen_miss(const struct gv_swapper *swapper,
+                              const struct gv_reservation *reservation)
+{
+    const struct gv_session_history *history = &reservation->decision.hold.history;
+    struct gv_working_set set =
+        gv_working_set_bounds(swapper, history->worker, reservation->wall_ms);
+    if (will_miss(swapper, &reservation->decision, set)) {
+        double excess = (double)(history->pressure_blocks - set.limit);
+        add_traffic(gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
+                    (uint64_t)fmax(MISS_WEIGHT * history->blocks, excess));
+    }
+}
+
 void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_plan *plan,
                        struct gv_reservation *reservation)
 {
@@ -139,6 +172,8 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     }
     if (history->is_protected) {
         add_kept(&swapper, history);
+    } else if (history->blocks > 0) {
+        add_foreseen_miss(&swapper, reservation);
     }
     reservation->sent_stamp = gv_tries_now(placement->tries, reservation->wall_ms);
     gv_working_set_exclude(&swapper, decision->worker, reservation->sent_stamp,

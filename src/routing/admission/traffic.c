@@ -33,6 +33,7 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t added[GV_TR
     state->recent_computed = gv_decay(computed, factor, 0);
     state->recent_reused = gv_decay(reused, factor, 0);
     state->recent_idle = gv_decay(state->recent_idle + (double)added[GV_TRAFFIC_IDLE], factor, 0);
+    state->mean_pause_s = state->recent_idle / fmax(state->recent_reused, 1);
     atomic_store_explicit(&state->lacks_reuse,
                           state->recent_computed > COMPUTED_SHARE_MAX * recent_blocks,
                           memory_order_relaxed);
@@ -54,7 +55,6 @@ static void review_retention(const struct gv_swapper *swapper, uint32_t worker,
     double return_s = 0;
     if (state->recent_reused > (double)set.limit &&
         (is_limited || isfinite(gv_working_set_load_ms(swapper, worker)))) {
-        state->mean_pause_s = state->recent_idle / state->recent_reused;
         return_s = GV_RETENTION_PAUSES * state->mean_pause_s + 1;
         state->grain_s = gv_tries_grain_s(swapper->tries, worker, set.oldest_stamp);
     }

@@ -49,6 +49,75 @@ static void only_the_misses_of_quick_returns_to_an_overfull_worker_start_swappin
     CU_ASSERT_EQUAL(contention_after(2 * LIMIT, 1, SESSION), 0);
 }
 
+/* Is there contention when sessions have been sent to an overfull worker, and none is answered? */
+static bool is_foreseen(struct gv_load_report report, enum gv_tier farthest, uint32_t blocks)
+{
+    begin_calm(1);
+    gv_engine_cache_set_told(gv_load_cache(swapper.load, 0),
+                             &(struct gv_cache_told){.farthest = farthest});
+    gv_load_hear(swapper.load, 0, &report);
+    for (uint32_t i = 1; i <= 4; i++) {
+        give(0, i, SESSION);
+    }
+    review_after(1000);
+    give(0, 11, blocks - 4 * SESSION);
+    for (uint32_t i = 1; i <= 4; i++) {
+        CU_ASSERT_EQUAL(arrive(prepare(&turns[i], i, SESSION + 1, SESSION), exempt), GV_HOLD_NONE);
+    }
+    review_after(0);
+    bool is_contended = gv_contention_of(swapper.load, 0) > 1;
+    for (uint32_t i = 1; i <= 4; i++) {
+        answer(&turns[i], 0, false);
+    }
+    close_node(&node);
+    return is_contended;
+}
+
+static void misses_are_foreseen_only_at_an_engine_that_queues_for_memory(void)
+{
+    static const struct {
+        uint32_t waiting, usage_permille, blocks;
+        enum gv_tier farthest;
+        bool is_foreseen;
+    } rows[] = {{1, 900, LIMIT + 1, GV_TIER_DEVICE, true},
+                {9, 1000, 2 * LIMIT, GV_TIER_DEVICE, true},
+                {9, 1000, LIMIT - 10, GV_TIER_DEVICE, false},
+                {0, 1000, 2 * LIMIT, GV_TIER_DEVICE, false},
+                {9, 899, 2 * LIMIT, GV_TIER_DEVICE, false},
+                {9, GV_LOAD_USAGE_UNKNOWN, 2 * LIMIT, GV_TIER_DEVICE, false},
+                {9, 1000, 2 * LIMIT, GV_TIER_HOST, false}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_load_report report = {.at_ms = 1,
+                                        .running = 8,
+                                        .waiting = rows[i].waiting,
+                                        .usage_permille = rows[i].usage_permille};
+        CU_ASSERT_EQUAL(is_foreseen(report, rows[i].farthest, rows[i].blocks), rows[i].is_foreseen);
+    }
+}
+
+/* The cache fills in 19.4 s, so a turn may take 15.5 s. A token takes 10 ms. */
+static void misses_count_only_where_a_turn_is_quicker_than_a_fill(void)
+{
+    for (uint32_t i = 0; i < 20; i++) {
+        uint32_t pause_s = 4 * (i % 5), response_s = 1 + 5 * (i / 5);
+        struct gv_swap_record known = {.traffic = {[GV_TRAFFIC_SENT] = 1}};
+        struct gv_swap_record record = {.traffic = {[GV_TRAFFIC_SENT] = 2,
+                                                    [GV_TRAFFIC_REUSED] = LIMIT,
+                                                    [GV_TRAFFIC_IDLE] = (uint64_t)LIMIT * pause_s}};
+        begin_calm(1);
+        struct gv_load_belief belief = gv_load_belief(swapper.load, 0);
+        belief.service.answer_tokens = 100 * response_s;
+        gv_load_believe(swapper.load, 0, belief);
+        for (int round = 0; round < 2; round++) {
+            gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
+            review_after(1000);
+            record.traffic[GV_TRAFFIC_CONTESTED] = UINT64_C(2) * LIMIT;
+        }
+        CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0) > 1, pause_s + response_s <= 15);
+        close_node(&node);
+    }
+}
+
 /* While each question waits at the engine, other prompts evict its document. Only a response with
  * cached tokens confirms that here. */
 static void documents_are_protected_unless_others_read_them_too(void)
@@ -289,6 +358,8 @@ static void the_gauge_of_the_engine_bounds_what_overlapping_turns_count(void)
 
 GV_SUITE("routing/contention",
          GV_CASE(only_the_misses_of_quick_returns_to_an_overfull_worker_start_swapping),
+         GV_CASE(misses_are_foreseen_only_at_an_engine_that_queues_for_memory),
+         GV_CASE(misses_count_only_where_a_turn_is_quicker_than_a_fill),
          GV_CASE(documents_are_protected_unless_others_read_them_too),
          GV_CASE(a_document_is_suspended_like_a_history_but_a_system_prompt_is_not),
          GV_CASE(the_contested_blocks_of_other_nodes_count),

@@ -20,21 +20,11 @@ static void begin_filled(uint32_t count, uint32_t blocks)
 
 static void a_new_session_needs_room_for_all_of_itself(void)
 {
-    begin_filled(2, FILLED_IDLE - SESSION);
+    begin_filled(2, FILLED - SESSION);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, behind), GV_HOLD_TURN);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION + 1, 0, alone), GV_HOLD_MEMORY);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION + 1, 0, exempt), GV_HOLD_NONE);
-    close_node(&node);
-}
-
-static void a_busy_worker_keeps_more_room_for_growth(void)
-{
-    begin_filled(1, FILLED - SESSION - SHORT);
-    CU_ASSERT_EQUAL(arrive(prepare(&turns[0], 500, SHORT, 0), exempt), GV_HOLD_NONE);
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
-    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION + 1, 0, alone), GV_HOLD_MEMORY);
-    answer(&turns[0], 0, false);
     close_node(&node);
 }
 
@@ -82,7 +72,7 @@ static void the_first_goes_without_room_when_its_prefill_is_the_share_of_its_cre
     const struct gv_hold *hold = &turns[0].reservation.decision.hold;
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, SESSION, 0), queue_status, true),
                     GV_HOLD_MEMORY);
-    CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.15, 1);
+    CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.18, 1);
     for (queue_status.longest_wait_ms = 200000; queue_status.longest_wait_ms <= 400000;
          queue_status.longest_wait_ms += 200000) {
         CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_MEMORY);
@@ -160,7 +150,7 @@ static void a_session_leaves_its_overfull_worker_for_one_with_room(void)
     begin_with("prefix_cost", 2, "m");
     give(0, 1, SESSION);
     give(0, 11, LIMIT + 1 - SESSION);
-    give(1, 12, FILLED_IDLE - SESSION - 1);
+    give(1, 12, FILLED - SESSION - 1);
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], 1, SESSION + 1, SESSION), alone, true),
                     GV_HOLD_NONE);
     CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 1);
@@ -340,13 +330,12 @@ static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
     set_speed(1, 1);
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, 1, 0), tenant, true), GV_HOLD_SLOTS);
     tenant.credit_ms = turns[0].reservation.decision.hold.cost_ms;
-    CU_ASSERT_DOUBLE_EQUAL(tenant.credit_ms, 10.0 / slots / 2 / 0.15, 1);
+    CU_ASSERT_DOUBLE_EQUAL(tenant.credit_ms, 10.0 / slots / 2 / 0.18, 1);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 1, 0, tenant), GV_HOLD_NONE);
     close_node(&node);
 }
 
 GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself),
-         GV_CASE(a_busy_worker_keeps_more_room_for_growth),
          GV_CASE(it_goes_to_the_worker_that_has_room),
          GV_CASE(a_request_is_short_by_its_size_and_by_its_prefill),
          GV_CASE(sessions_leave_the_set_after_the_horizon_and_then_any_size_fits),

@@ -205,6 +205,7 @@ ADAPTERS = Lab("adapters", f"{H100} --adapters 3", TRADE, TWO)
 COUNTERS = Lab("counters", f"{H100} --knowledge counters --told 4", TRADE, TWO)
 ONSET = Lab("sudden overload", "--agents coding --contenders prefix_cost --engine moe --engines 1 --users 60 "
             "--first-tokens 30000-70000 --answer-tokens 100-1000 --seconds 1200 --prompt-delay-ms 2000", TRADE, THREE)
+SUDDEN = Lab("its first minutes", f"{ONSET.flags} --ramp-s 30 --seconds 240 --warm-up-s 80", TRADE, THREE)
 COUNTED = f"{SMALL} --knowledge counters --seconds 600 --warm-up-s 200"
 HOPELESS = Lab("mostly misses", f"{COUNTED} --users 20 --stray-misses 0.6 --unstreamed 1", TRADE, THREE)
 MISSING_OVERLOAD = Lab("often misses", f"{COUNTED} --stray-misses 0.3", TRADE, THREE)
@@ -255,7 +256,6 @@ TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge count
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 SIX = range(5101, 5107)
 LONGER = f"{SMALL} --look-ms 50 --seconds 400 --warm-up-s 60"
-TWICE = Lab("twice what fits", LONGER, TRADE, SIX)
 ENDLESS = Lab("endless sessions", f"{LONGER} --turns 2000 --growth-tokens 1 --answer-tokens 10", TRADE, SIX)
 ATTAINED = ("turns_per_minute", "attainment")
 TIGHT = Lab("tight target", f"{LONGER} --ttft-target-secs 28", ATTAINED, SIX)
@@ -307,14 +307,14 @@ SWAPPING = [
            "nothing waits for memory where sessions do not thrash"),
     constant("contention/tolerated", SHARED, "GV_TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
              "a few misses are cheaper than swapping"),
-    constant("contention/batch", ADMISSION + "contention.c", "STEP_MAX_MS", "0.0", LONG_RESPONSES,
-             "long responses need the memory more than paused sessions do"),
+    constant("contention/turn", ADMISSION + "contention.c", "QUICK_TURN_SHARE", "100.0", LONG_RESPONSES,
+             "slow turns need the memory more than paused sessions do"),
+    change("contention/foreseen", ADMISSION + "swap_accounting.c", "report.waiting > 0", "false", SUDDEN,
+           "an engine that queues for memory will miss"),
     constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
              "swapping outlasts a gap in the queue"),
     constant("contention/miss", ADMISSION + "swap_accounting.c", "MISS_WEIGHT", "1.0", SLOW_ONSET,
              "a confirmed miss stands for those that are on their way"),
-    change("contention/shrunk", ADMISSION + "contention.c", "? CONTENTION_MAX :", "? level :", LONG_BOASTING,
-           "the misses that have corrected a size also show thrashing"),
     change("contention/running", ADMISSION + "contention.c", "level, running_share(", "level, 0 * running_share(",
            RANKS, "requests that fill a rank show contention before any turn returns"),
     change("contention/excess", ADMISSION + "swap_accounting.c", "is_typical ?", "is_typical && false ?", COLD_TIER,
@@ -346,15 +346,13 @@ SWAPPING = [
     change("rotation/share", ADMIT, "queue.credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
     constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "less share while waits are short"),
+    constant("rotation/first", ADMIT, "FIRST_PART", "0.3", ENDLESS, "but more than half of it"),
     constant("rotation/debt", QUEUES + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
     change("rotation/ranks", ADMIT, "worker).engine_ranks, 1)", "worker).engine_ranks * 0, 1)", RANKS,
            "ranks divide the automatic share of their engine"),
-    constant("rotation/first", ADMIT, "FIRST_PART", "0.5", ENDLESS, "the automatic share begins above half"),
-    constant("rotation/idle", BUDGETS, "IDLE_FILLED_SHARE", "0.9", TWICE, "an idle engine takes a session sooner"),
-    change("rotation/worker", ADMIT, "must_move = true;", "", TIGHT, "a swap goes to the least crowded engine"),
     constant("target/most", ADMIT, "TARGET_SHARE_MAX", "1.0", TOO_TIGHT, "no target makes the engines thrash"),
     constant("target/margin", QUEUES + "pacing.c", "PLANNED_SHARE", "1.0", LARGE_TARGET, "the pace has a margin"),
     constant("target/lead", QUEUES + "pacing.c", "LEAD_PREFILLS", "0.0", TIGHT, "it allows for the time in the engine"),

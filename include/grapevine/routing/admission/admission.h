@@ -24,12 +24,13 @@
  * the set follows from the estimated size of the cache (estimator.h).
  *
  * Contention (contention.c). Swapping makes requests wait, so it needs evidence that it pays. A
- * history is contested if its session returns within the horizon and the engine confirms that it
- * was evicted (outcomes.h), or if it was kept only because others wait. The limit applies while
- * contested histories exceed a small share of what the engines can prefill, by a whole cache in
- * sum. If histories then miss nearly as often within the limit as beyond it, the size is not the
- * cause, and admission backs off from that worker. At data-parallel ranks, running requests that
- * fill the cache are evidence too.
+ * history is contested if its session returns within the horizon and it was evicted, or if it was
+ * kept only because others wait. The engine confirms an eviction (outcomes.h), or makes it certain
+ * by queueing for memory. The limit applies while contested histories exceed a small share of what
+ * the engines can prefill, by a whole cache in sum, and while a turn takes less time than the
+ * prefill of that cache. If histories then miss nearly as often within the limit as beyond it, the
+ * size is not the cause, and admission backs off from that worker. At data-parallel ranks, running
+ * requests that fill the cache are evidence too.
  *
  * Suspension (applicant.c). A session that returns to a set above its limit no longer counts, and
  * joins the queue. So the cluster chooses the victim, and the engine's LRU order follows by itself.

@@ -70,7 +70,7 @@ struct gv_session_history {
     uint32_t worker;
     struct gv_tries_recall recall; /* zeros: the prompt is unknown, or was not looked up */
     uint32_t blocks;  /* the blocks of `recall` that no other session shares; 0: a new session */
-    uint32_t idle_s;  /* since their stamp, up to the horizon */
+    uint32_t idle_s;  /* since their stamp, up to twice the horizon */
     uint32_t pause_s; /* the least time for which the client has paused */
     /* The pressure: how many blocks the cache must hold to still have this history. It is the size
      * of the working set, or the history's LRU stack distance if that is larger. */
