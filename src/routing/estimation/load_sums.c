@@ -24,10 +24,39 @@ void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_c
     cell_at(table, worker)->sums[SUM_FILL_TOKENS] += fill.tokens;
 }
 
+/* All uncached bytes that the worker was ever sent. */
+static uint64_t sent_bytes(struct gv_load_table *table, uint32_t worker)
+{
+    const struct line *line = line_at(table, worker);
+    return cell_at(table, worker)->dequeued_bytes + line->own_bytes + line->remote_bytes;
+}
+
+/* How many of those it has computed by `now_ms`, at its prefill speed. At 32 bytes per ms, 160,000
+ * bytes of a lone prompt of 480,000 are computed after 5 s. Threads that race here misplace the
+ * result by the time between their calls, until the queue is next empty. */
+static uint64_t computed_by(struct gv_load_table *table, uint32_t worker, uint64_t now_ms)
+{
+    const struct cell *cell = cell_at(table, worker);
+    double elapsed_ms = fmax((double)now_ms - (double)cell->computed_at_ms, 0);
+    double bytes = (double)cell->computed_bytes + elapsed_ms * gv_load_prefill_speed(table, worker);
+    return (uint64_t)fmin(fmax(bytes, (double)cell->dequeued_bytes),
+                          (double)sent_bytes(table, worker));
+}
+
+uint64_t gv_load_uncomputed_bytes(struct gv_load_table *table, uint32_t worker, uint64_t now_ms)
+{
+    struct gv_load load = gv_load_get(table, worker);
+    double timed = (double)sent_bytes(table, worker) - (double)computed_by(table, worker, now_ms);
+    return (uint64_t)fmax(timed, (double)(load.own_watched_bytes + load.remote_watched_bytes));
+}
+
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms)
 {
     const struct line *line = line_at(table, worker);
-    _Atomic uint64_t *empty_at_ms = &cell_at(table, worker)->empty_at_ms;
+    struct cell *cell = cell_at(table, worker);
+    cell->computed_bytes = computed_by(table, worker, now_ms);
+    cell->computed_at_ms = now_ms;
+    _Atomic uint64_t *empty_at_ms = &cell->empty_at_ms;
     if (line->own_bytes + line->remote_bytes == 0) {
         *empty_at_ms = now_ms;
     }

@@ -66,6 +66,7 @@ struct cell {
     _Atomic uint64_t prefill_count;  /* this node's prefill samples; see record_prefill() */
     _Atomic uint64_t empty_at_ms;    /* when the prefill backlog was last seen empty */
     _Atomic uint64_t dequeued_bytes; /* gv_load_dequeued_bytes() */
+    _Atomic uint64_t computed_bytes, computed_at_ms; /* see computed_by() */
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;

@@ -111,7 +111,7 @@ static struct trial try_without_queue(const struct gv_side_request *request,
 /* The eligible workers of a side. */
 struct survey {
     double load;         /* sequences of all nodes per worker, in the busier pool */
-    double queued_bytes; /* per worker, of prompts that are known to wait for prefill */
+    double queued_bytes; /* per worker, of prompts that wait for prefill */
     uint32_t count;      /* the workers that generate responses */
     bool is_short;       /* in some pool, no worker's context seems long enough */
 };
@@ -127,10 +127,11 @@ static struct survey survey_side(const struct gv_side_request *request, const st
         uint64_t sum = 0;
         survey.count = gv_eligibility_gather(&search);
         for (uint32_t i = 0; i < survey.count; i++) {
-            struct gv_load load = gv_load_get(placement->load, placement->eligible[i]->index);
-            sum += gv_load_sequences(load);
+            uint32_t worker = placement->eligible[i]->index;
+            sum += gv_load_sequences(gv_load_get(placement->load, worker));
             survey.queued_bytes +=
-                (double)(load.own_watched_bytes + load.remote_watched_bytes) / survey.count;
+                (double)gv_load_uncomputed_bytes(placement->load, worker, query.now_ms) /
+                survey.count;
         }
         if (survey.count == 0) { /* a breaker has opened since the state was found */
             return (struct survey){.load = INFINITY};

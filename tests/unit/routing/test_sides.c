@@ -190,7 +190,42 @@ static void the_default_policy_weighs_a_prefix_against_sequences_and_queued_pref
     close_node(&node);
 }
 
+/* Its request stays queued while it decodes, which must not keep short prompts away for good. */
+static void a_prompt_that_is_not_streamed_blocks_its_side_while_it_is_computed(void)
+{
+    for (uint64_t bytes = 100000; bytes <= 1600000; bytes *= 2) {
+        for (int is_remote = 0; is_remote <= 1; is_remote++) {
+            open_sides("prefix_cost", 1);
+            struct gv_load_table *load = node.placement.load;
+            uint32_t regular = node.view->workers[0].index;
+            uint64_t sent_ms = 3600000, prefill_ms = (uint64_t)((double)bytes / GV_PREFILL_USUAL);
+            (void)gv_load_backlog_ms(load, regular, sent_ms);
+            if (is_remote) {
+                gv_load_set_remote(load, regular, 1, bytes);
+            } else {
+                gv_load_take(load, regular, bytes);
+            }
+            set_load(2, 4);
+            request.query.now_ms = sent_ms + prefill_ms / 2;
+            CU_ASSERT_TRUE(is_paired(GV_SIDE_LOAD));
+            request.query.now_ms = sent_ms + prefill_ms;
+            CU_ASSERT_FALSE(is_paired(GV_SIDE_LOAD));
+
+            /* The time in which it only decoded earns no credit for the next prompt. */
+            (void)gv_load_backlog_ms(load, regular, sent_ms + 10 * prefill_ms);
+            gv_load_take(load, regular, bytes);
+            request.query.now_ms = sent_ms + 10 * prefill_ms + prefill_ms / 2;
+            CU_ASSERT_TRUE(is_paired(GV_SIDE_LOAD));
+            for (int i = is_remote; i < 2; i++) {
+                gv_load_give(load, regular, bytes);
+            }
+            close_node(&node);
+        }
+    }
+}
+
 GV_SUITE("routing/sides",
+         GV_CASE(a_prompt_that_is_not_streamed_blocks_its_side_while_it_is_computed),
          GV_CASE(the_default_policy_weighs_a_prefix_against_sequences_and_queued_prefill),
          GV_CASE(idle_sides_share_new_prompts_by_their_numbers_of_workers),
          GV_CASE(a_pair_is_as_busy_as_its_busier_pool),

@@ -215,6 +215,10 @@ void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_c
 /** The time since a call of this function last found no prefill queued at the worker. `now_ms` is
  * of the monotonic clock. */
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
+/** The queued bytes that the engine has probably not computed yet. A request that is not streamed
+ * stays queued until its response ends, so its prefill is timed by the engine's speed instead. That
+ * needs a call of gv_load_backlog_ms() before each request is added. */
+uint64_t gv_load_uncomputed_bytes(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
 /** Record the measurements of a response: they determine the engine's speed. */
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served);
