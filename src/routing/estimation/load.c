@@ -9,6 +9,8 @@
 #include <string.h>
 
 #define FETCH_AHEAD 12u /* lines that gv_load_survey() prefetches */
+/* The counter of a restarted engine wraps around, which would pass for days of prefill. */
+#define PREFILL_MS_MAX 60000.0
 
 /* Whole pages, so that gv_load_trim() can give them back. */
 static size_t table_bytes(void)
@@ -145,16 +147,23 @@ static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker
 }
 
 /* Has the engine spent most of the time between two reports on prefill? Its own counter also shows
- * the prompts that were expected to be cached, and so were never counted as queued. The interval
- * before counts too, because two nodes may poll during one prefill. */
+ * the prompts that were expected to be cached, and so were never counted as queued. It counts a
+ * prompt when the prefill begins, so 10,000 tokens at 4,000 a second explain the queue of all
+ * reports in the next 2.5 s as well. */
 static bool was_prefilling(struct gv_load_table *table, uint32_t worker,
                            const struct gv_load_report *last, const struct gv_load_report *next)
 {
+    if (last->at_ms == 0) {
+        return false;
+    }
     uint32_t tokens = next->prefilled_tokens - last->prefilled_tokens;
     double prefill_ms = tokens * gv_load_belief(table, worker).bytes_per_token /
                         gv_load_prefill_speed(table, worker);
-    bool is_busy = last->at_ms > 0 && 2 * prefill_ms > (double)(next->at_ms - last->at_ms);
-    return atomic_exchange(&cell_at(table, worker)->batch.was_prefilling, is_busy) || is_busy;
+    _Atomic uint64_t *end_ms = &cell_at(table, worker)->batch.prefill_end_ms;
+    double earlier_ms = (double)*end_ms - (double)last->at_ms;
+    *end_ms =
+        (uint64_t)fmax((double)*end_ms, (double)next->at_ms + fmin(prefill_ms, PREFILL_MS_MAX));
+    return 2 * fmax(prefill_ms, earlier_ms) > (double)(next->at_ms - last->at_ms);
 }
 
 /* The mesh thread and the health check may both store a report. If they do so at the same time,
