@@ -6,51 +6,61 @@
 #include "routing/admission/partition.h"
 #include <math.h>
 
-/* While waits are short, throughput matters more than fairness. So a part of the swap share applies
- * at first, rising linearly to all of it when the longest wait reaches this time. Clients begin to
- * give up soon after. A mere wait for prefill saves no work, so there all of it applies at once. */
-#define FULL_SHARE_MS 200000.0
-#define FIRST_PART    0.6
+/* While queue times are short, throughput matters more than fairness. So the swap share starts at
+ * SWAP_RAMP_START of its value, and rises linearly to all of it when the oldest request has waited
+ * for SWAP_RAMP_MS. Clients begin to time out soon after that. */
+#define SWAP_RAMP_MS    200000.0
+#define SWAP_RAMP_START 0.6
 /* Limit of queues: The fraction of the engines' time that swaps take for a TTFT target, unless
  * --swap-share is given. Beyond: The target is given up, since prefills would only queue in the
  * engines. */
 #define TARGET_SHARE_MAX 0.9
-/* Under contention, a request goes to another worker only if it needs at most this many times the
- * memory there. Copies of large system prompts would crowd the sessions out. */
-#define COPY_FACTOR 1.5
+/* Under contention, a request goes to another worker than the chosen one only if it needs at most
+ * this many times the memory there. Otherwise copies of large system prompts would crowd the
+ * sessions out. */
+#define MOVE_MEMORY_FACTOR 1.5
 
-/* Would a wait only delay the request, because clients send their turns regardless? It
- * still has a use where a queue lets requests overtake each other, or overflow. */
-static bool waits_in_vain(const struct gv_applicant *applicant)
+/* Holding a turn back reduces the load only if its client waits for the response before it sends
+ * the next one. */
+static bool clients_overlap_turns(const struct gv_applicant *applicant)
 {
-    return !applicant->is_contended && !applicant->queue->has_urgent &&
-           !applicant->queue->yields_slots && !applicant->request->has_fallback &&
-           gv_applicant_mean_exceeds(applicant, gv_overlap_of, 1 / GV_OVERLAP_TURNS);
+    return gv_applicant_mean_exceeds(applicant, gv_overlap_of, 1 / GV_OVERLAP_TURNS);
 }
 
-static bool may_move(const struct gv_applicant *applicant)
+/* Even then a queue is needed to stop thrashing, to let classes and tenants overtake each other, or
+ * to send requests to a fallback. */
+static bool needs_queue_despite_overlap(const struct gv_applicant *applicant)
+{
+    return applicant->is_contended || applicant->queue->has_urgent ||
+           applicant->queue->yields_slots || applicant->request->has_fallback;
+}
+
+static bool may_use_other_workers(const struct gv_applicant *applicant)
 {
     return !applicant->is_partitioned &&
            (!applicant->is_contended || applicant->policy->row->seeks_cache);
 }
 
 /* May a session that is in no working set enter that of `candidate`, in place of `chosen`? */
-static bool may_enter(const struct gv_applicant *applicant, uint32_t candidate, uint32_t chosen)
+static bool is_acceptable_alternative(const struct gv_applicant *applicant, uint32_t candidate,
+                                      uint32_t chosen)
 {
     return !applicant->facts->is_full[candidate] &&
            gv_applicant_bytes(applicant, candidate) <=
-               COPY_FACTOR * gv_applicant_bytes(applicant, chosen);
+               MOVE_MEMORY_FACTOR * gv_applicant_bytes(applicant, chosen);
 }
 
-/* Mark the candidates that have room, and return whether there are any. Under contention, a member
- * may only stay. Otherwise the marks are not used, so the search ends at the first. */
-static bool find_room(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open)
+/* Mark the candidates that have room in `is_open`, and return whether there are any. Under
+ * contention, a member has room only at its home. Without contention the caller needs only the
+ * result, so the search stops at the first candidate with room. */
+static bool mark_candidates_with_room(const struct gv_applicant *applicant, uint32_t chosen,
+                                      bool *is_open)
 {
     bool has_any = false;
     for (uint32_t i = 0;
          i < applicant->request->eligible_count && (applicant->is_contended || !has_any); i++) {
-        bool is_allowed =
-            applicant->is_member ? i == applicant->home : may_enter(applicant, i, chosen);
+        bool is_allowed = applicant->is_member ? i == applicant->home
+                                               : is_acceptable_alternative(applicant, i, chosen);
         is_open[i] = (is_allowed || !applicant->is_contended) &&
                      gv_budgets_check(applicant, i) == GV_HOLD_NONE;
         has_any = has_any || is_open[i];
@@ -58,17 +68,19 @@ static bool find_room(const struct gv_applicant *applicant, uint32_t chosen, boo
     return has_any;
 }
 
-/* The share of a batch that the request takes, as engine time. */
-static double slot_ms(const struct gv_applicant *applicant, uint32_t candidate)
+/* The engine time that the response takes: its duration, divided among the slots of the batch. 200
+ * tokens at a TPOT of 20 ms in a batch of 16 take 4,000 / 16 = 250 ms. */
+static double batch_share_ms(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_service_time *service = applicant->facts->service[candidate];
     return gv_policy_answer_tokens(applicant->request, service) * service->token_ms /
            applicant->facts->slots[candidate];
 }
 
-/* The workers whose time the request's queue has. The adapters of an engine have a queue each, and
- * divide its time in proportion to the lengths of their queues. */
-static double workers_of(const struct gv_applicant *applicant, uint32_t candidate)
+/* How many workers' time the request's queue may use. The adapters of an engine have a queue each,
+ * and divide its time by the lengths of their queues: with 4 workers, an adapter that has 10 of the
+ * 40 waiting requests gets 1. */
+static double workers_serving_queue(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_request *request = applicant->request;
     struct gv_queues *queues = applicant->queue->queues;
@@ -79,67 +91,84 @@ static double workers_of(const struct gv_applicant *applicant, uint32_t candidat
     return workers;
 }
 
-/* Lenient targets may halve the usual share, and no more. Credit and debt are times, so those of a
- * much lower share would release or block a whole queue when the share rises again.
- *
- * The ranks of an engine may step together, so that a prefill at one takes the time of all. If each
- * rotated its sessions with the automatic share, the engine would do nothing else. */
+/* The fraction of the engines' time that swaps may take. Where the ramp applies, a --swap-share of
+ * 0.3 gives 0.18 at first, 0.24 when the oldest request has waited 100 s, and 0.3 from 200 s on. A
+ * TTFT target raises that to the share that it needs (pacing.h). */
 static double swap_share(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_options *options = &applicant->policy->options;
     const struct gv_queue_status *queue = applicant->queue;
     double share = options->swap_share;
+    /* A queue for prefill time alone saves the engines no work, so it gets no ramp. */
     if (applicant->is_contended || queue->yields_slots) {
-        double waited = fmin((double)queue->longest_wait_ms / FULL_SHARE_MS, 1);
-        share *= FIRST_PART + (1 - FIRST_PART) * waited;
+        double ramp = fmin((double)queue->longest_wait_ms / SWAP_RAMP_MS, 1);
+        share *= SWAP_RAMP_START + (1 - SWAP_RAMP_START) * ramp;
     }
+    /* The ranks of an engine may step together, so that a prefill at one stalls all. If each rank
+     * swapped with the whole automatic share, the engine would do nothing else. */
     if (applicant->is_contended && !options->is_share_fixed) {
         uint32_t worker = applicant->facts->index[candidate];
         share /= fmax(gv_load_belief(applicant->swapper.load, worker).engine_ranks, 1);
     }
-    bool may_slow = queue->pace.covers_all && queue->pace.share > 0 && !queue->is_urgent;
-    return fmax(may_slow ? share / 2 : share, queue->pace.share);
+    /* If all waiting requests have targets that need less, the share may fall, but only to half. A
+     * tiny share would make each swap cost minutes, so the queue would build up minutes of credit
+     * or debt. When the share rose again, that credit would release the whole queue at once, or
+     * that debt would stop all swaps. */
+    bool may_lower_share = queue->pace.covers_all && queue->pace.share > 0 && !queue->is_urgent;
+    return fmax(may_lower_share ? share / 2 : share, queue->pace.share);
 }
 
+/* What it would take to serve the request. Its lead is the time from its release to its first
+ * token: the prefill of the engine's backlog and of its own prompt, plus the wait for a slot. With
+ * 2 s of its own behind a backlog of 1 s, at an engine that has 19 sequences for 16 slots, that is
+ * 3,000 + 4 x 250 = 4,000 ms. */
 static struct gv_quote quote_of(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_options *options = &applicant->policy->options;
     double bytes = applicant->is_member ? 0 : gv_applicant_bytes(applicant, candidate);
     double speed = gv_applicant_speed(applicant, candidate);
-    double ahead =
+    double slots_lacking =
         (double)applicant->facts->load[candidate] + 1 - applicant->facts->slots[candidate];
     double lead_ms = (bytes + (double)applicant->facts->queued_bytes[candidate]) / speed +
-                     fmax(ahead, 0) * slot_ms(applicant, candidate);
+                     fmax(slots_lacking, 0) * batch_share_ms(applicant, candidate);
     return (struct gv_quote){
         .bytes = (uint32_t)fmin(bytes + 1, UINT32_MAX),
         .lead_ms = (uint32_t)fmin(lead_ms, GV_TTFT_TARGET_MAX_MS),
         .prefill_ms = (uint32_t)fmin(bytes / speed, GV_TTFT_TARGET_MAX_MS),
-        .bytes_per_ms = speed * workers_of(applicant, candidate),
+        .bytes_per_ms = speed * workers_serving_queue(applicant, candidate),
         .target_share = options->is_share_fixed ? options->swap_share : TARGET_SHARE_MAX,
         .asked_share = options->swap_share,
         .is_rotating = applicant->is_contended || applicant->queue->first_reason == GV_HOLD_MEMORY};
 }
 
-/* The credit in ms that the request needs to go without room: the engine time that it takes,
- * divided by the swap share of all eligible workers. That engine time is its prefill or its share
- * of a batch, whichever is longer of those it can be held for. A suspended history counts as
- * prefill even while it is cached, because another one is evicted in its stead. */
-static uint32_t cost_ms(const struct gv_applicant *applicant, uint32_t candidate)
+/* The credit that the head of the queue needs to be swapped in. The queue earns 1 ms of credit in
+ * each ms, so this is also the interval between two swaps:
+ *
+ *      cost in ms = engine time of the request in ms / (swap share x workers)
+ *
+ * A prefill of 2,000 ms at a share of 0.24 of 2 workers costs 4,167 ms.
+ *
+ * The engine time is the longer of the prefill, unless the session is a member, and the share of a
+ * batch, if the request waits for slots here. A suspended history counts as prefill even while it
+ * is still cached, because letting it in evicts another one. */
+static uint32_t swap_cost_ms(const struct gv_applicant *applicant, uint32_t candidate)
 {
     double prefill_ms =
         gv_applicant_bytes(applicant, candidate) / gv_applicant_speed(applicant, candidate);
-    double ms = fmax(applicant->queue->yields_slots ? slot_ms(applicant, candidate) : 0,
+    double ms = fmax(applicant->queue->yields_slots ? batch_share_ms(applicant, candidate) : 0,
                      applicant->is_member ? 0 : prefill_ms);
-    double share = swap_share(applicant, candidate) * workers_of(applicant, candidate);
+    double share = swap_share(applicant, candidate) * workers_serving_queue(applicant, candidate);
     return (uint32_t)fmin(ms / share + 1, UINT32_MAX);
 }
 
-static void survey(struct gv_applicant *applicant, uint32_t chosen)
+/* Find out whether the mesh is split, whether the workers thrash, and whether the session is a
+ * member of a working set. */
+static void classify(struct gv_applicant *applicant, uint32_t chosen)
 {
     uint32_t sides = gv_partition_detect(applicant);
     if (!applicant->facts->is_cacheless) {
-        /* The workers count together: while only one thrashes, its sessions should move rather than
-         * wait. */
+        /* The mean of the workers decides. While only one of them thrashes, its sessions should
+         * move to the others rather than wait. */
         applicant->is_contended |= applicant->policy->row->uses_trie &&
                                    gv_applicant_mean_exceeds(applicant, gv_contention_of, 1);
         gv_applicant_find_session(applicant, chosen, sides);
@@ -157,18 +186,21 @@ static bool check_budgets(const struct gv_applicant *applicant, uint32_t chosen,
                           struct gv_hold *hold)
 {
     enum gv_hold_reason reason = gv_budgets_check(applicant, chosen);
-    if (reason == GV_HOLD_NONE || waits_in_vain(applicant)) {
+    if (reason == GV_HOLD_NONE ||
+        (!needs_queue_despite_overlap(applicant) && clients_overlap_turns(applicant))) {
         return false;
     }
     if (reason != GV_HOLD_SLOTS) {
-        if (gv_budgets_let_pass(applicant, chosen)) {
+        if (gv_budgets_may_pass_as_short(applicant, chosen)) {
             hold->passing_blocks = (uint32_t)ceil(gv_applicant_bytes(applicant, chosen) /
                                                   applicant->swapper.block_bytes);
             return false;
         }
-        /* Without contention, room anywhere lets the request go where it was to: the score has
-         * weighed the wait there against what is cached. */
-        if (may_move(applicant) && find_room(applicant, chosen, is_open)) {
+        /* Under contention, the request must go to a worker with room. Otherwise room at any worker
+         * shows that the fleet is not overloaded, and the request goes to the chosen one: the score
+         * has already weighed the backlog there against its cache hits. */
+        if (may_use_other_workers(applicant) &&
+            mark_candidates_with_room(applicant, chosen, is_open)) {
             return applicant->is_contended;
         }
     }
@@ -187,7 +219,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
         .facts = facts,
         .queue = &queue,
         .swapper = {policy->tries, policy->load, policy->options.block_bytes}};
-    survey(&applicant, chosen);
+    classify(&applicant, chosen);
     *hold = (struct gv_hold){.history = applicant.history,
                              .is_partitioned = applicant.is_partitioned,
                              .cycle_s = gv_applicant_cycle_s(&applicant)};
@@ -197,13 +229,16 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     if (applicant.is_partitioned) {
         chosen = gv_partition_pin(&applicant, is_open);
     }
-    /* While requests wait for slots, others of the default class would take each one that becomes
-     * free. But a session must not wait behind those that would evict it. */
+    /* Once the head of the queue waits for a slot, all requests of the default class must, or they
+     * would take every slot that becomes free. Under contention that leaves out members, so that
+     * they do not wait behind new sessions that would evict them. */
     queue.yields_slots |= queue.has_slot_queue && !queue.is_urgent &&
                           !(applicant.is_contended && applicant.is_member);
     bool must_move = check_budgets(&applicant, chosen, is_open, hold);
+    /* The head of the queue is swapped in if the credit covers its cost. It pays that cost also if
+     * it has found room; see spend_credit() in fair_queue.c. */
     if (queue.position == GV_POSITION_FIRST && (queue.yields_slots || !applicant.is_member)) {
-        hold->cost_ms = cost_ms(&applicant, chosen);
+        hold->cost_ms = swap_cost_ms(&applicant, chosen);
         hold->is_forced = hold->reason != GV_HOLD_NONE && queue.credit_ms >= hold->cost_ms;
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
     }

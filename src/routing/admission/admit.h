@@ -1,5 +1,6 @@
 /*
- * admit.h - may a request go now, and to which workers? The rules are explained in admission.h.
+ * admit.h - may a request go now, and to which workers? admission.h explains the design,
+ * and docs/internals/scheduler.md lists the steps of the decision, with examples.
  *
  * Private to routing. Any thread.
  */

@@ -12,10 +12,13 @@ struct gv_working_set gv_applicant_working_set(const struct gv_applicant *applic
                              applicant->facts->index[candidate], applicant->request->wall_ms);
 }
 
-/* The working set that saturates an engine with a host tier. If a turn and its pause are over
- * before the engine could load its device memory once, that is the device memory, and loads only
- * cost time. Otherwise running requests may fill it, and the sessions that pause come on top, with
- * a margin since their number varies. More would only queue in the engine. */
+/* The smallest working set, in blocks, that keeps an engine with a host tier busy. A larger one
+ * would only queue in the engine. `device` is the blocks of its device memory.
+ *
+ * If a response and its pause take less time than loading the device memory once from the host,
+ * swapping to the host only costs time, and the result is `device`. Otherwise running requests may
+ * fill the device, and the paused sessions come on top, with a margin because their number varies:
+ * 5,000 blocks on the device and a mean of 2,000 paused ones give 5,000 + 1.5 x 2,000 = 8,000. */
 static double saturating_blocks(const struct gv_applicant *applicant, uint32_t candidate,
                                 double device)
 {
@@ -31,9 +34,15 @@ static double saturating_blocks(const struct gv_applicant *applicant, uint32_t c
                : device + GV_NOISE_FACTOR * state->mean_idle;
 }
 
-/* Once the sessions exceed even the host tier, some must wait in any case, and the others
- * should not queue in the engine. A limit in proportion to the share of sessions that are admitted
- * shrinks while that is so, and grows again when all would fit. */
+/* The limit, in blocks, of an engine with a host tier while requests are queued; INFINITY: none
+ * applies. If the sessions exceed even the host tier, some must wait in any case, and the admitted
+ * ones should not queue in the engine as well. So
+ *
+ *      limit = limit of the whole cache x admitted sessions / (admitted + queued sessions)
+ *
+ * With 30 admitted sessions and 10 queued ones for each worker, that is 0.75 of the cache. The
+ * admitted sessions exceed this exactly if all 40 would exceed the whole cache. So the set shrinks
+ * while that is so, down to saturating_blocks(), and grows again once all would fit. */
 static double tier_limit(const struct gv_applicant *applicant, uint32_t candidate,
                          struct gv_working_set set)
 {
@@ -46,9 +55,10 @@ static double tier_limit(const struct gv_applicant *applicant, uint32_t candidat
         return INFINITY;
     }
     double sessions = gv_mean_sessions_of(load, worker) + 1;
-    double share =
+    double admitted_share =
         sessions / (sessions + (double)applicant->queue->length / request->eligible_count);
-    return fmax(share * (double)set.limit, saturating_blocks(applicant, candidate, device));
+    return fmax(admitted_share * (double)set.limit,
+                saturating_blocks(applicant, candidate, device));
 }
 
 double gv_applicant_limit(const struct gv_applicant *applicant, uint32_t candidate,
@@ -92,10 +102,12 @@ static uint32_t waited_s(const struct gv_policy_request *request)
                         : 0;
 }
 
-/* The least time for which the recalled blocks were idle. The end of a short response renews no
- * stamp, so a stamp from the start of the last turn may be older than the pause. The legs of a
- * pair renew none at all, so their slack does not shrink with the horizon. */
-static uint32_t pause_of(const struct gv_applicant *applicant)
+/* A lower bound of the client's pause, in seconds. A short response does not renew the history's
+ * stamp when it ends, so a stamp from the start of the last turn may precede the pause by up to
+ * `slack_s`. With that turn stamped at 100, a slack of 3 s and the next turn at 108, the pause is
+ * at least 5 s. The legs of a pair never renew a stamp, so their slack does not depend on the
+ * horizon. */
+static uint32_t least_pause_s(const struct gv_applicant *applicant)
 {
     const struct gv_session *session = &applicant->request->session;
     uint32_t now = gv_tries_now(applicant->swapper.tries, applicant->request->wall_ms);
@@ -104,7 +116,8 @@ static uint32_t pause_of(const struct gv_applicant *applicant)
                            ? applicant->home_set.slack_s
                            : gv_tries_touch_interval_s(applicant->swapper.tries);
     ended += ended == session->stamp ? slack_s : 0;
-    /* A session that waits only for prefills would otherwise have waited in the engine. */
+    /* Without contention, the request would have waited as long in the engine, so its queue time is
+     * no part of the pause. */
     ended += applicant->is_contended ? 0 : waited_s(applicant->request);
     return now > ended ? now - ended : 0;
 }
@@ -139,17 +152,18 @@ static uint32_t find_home(const struct gv_applicant *applicant, uint32_t chosen)
 }
 
 /* A client that asks single questions about a long document has no session, but thrashes like one.
- * So under contention, a prefix that is most of a prompt stands in for a history, although others
- * may share it. */
+ * So under contention, a recalled prefix that is at least as long as the rest of the prompt counts
+ * as a history, although other clients may share it. */
 static bool is_document(const struct gv_policy_request *request,
                         const struct gv_tries_recall *recall)
 {
     return recall->upto - recall->from >= request->count - recall->upto;
 }
 
-/* A prefix of the worker's latest prompt is probably one that all share, unless most of it lies
- * behind the system prompt and only a question follows. */
-static bool is_system_prompt(const struct gv_applicant *applicant)
+/* Is the recalled prefix one that all requests share, and so no document? That is likely if the
+ * worker's latest prompt had it too, and either the system prompt is at least half of it, or more
+ * than a short question follows it. */
+static bool is_shared_prefix(const struct gv_applicant *applicant)
 {
     const struct gv_policy_request *request = applicant->request;
     const struct gv_tries_recall *recall = &applicant->history.recall;
@@ -158,8 +172,9 @@ static bool is_system_prompt(const struct gv_applicant *applicant)
             request->count - recall->upto >= GV_OUTLINE_LONG_BLOCKS);
 }
 
-/* The blocks that a candidate was given since `stamp`. Running requests are stamped when they
- * begin, so within the working set the size of that set is the better measure, and this is 0. */
+/* The LRU stack distance of a history: the blocks that a candidate was given since `stamp`. Within
+ * the retention this returns 0, and the size of the working set is used instead. That size also has
+ * the requests that began before `stamp` and still run. */
 static uint64_t stack_distance(const struct gv_applicant *applicant, uint32_t candidate,
                                struct gv_working_set set, uint32_t stamp)
 {
@@ -185,12 +200,12 @@ static void find_history(struct gv_applicant *applicant)
     }
     bool is_own = gv_policy_is_history(applicant->policy, request, history->recall.upto);
     history->is_document = !is_own && is_document(request, &history->recall);
-    history->pause_s = pause_of(applicant);
+    history->pause_s = least_pause_s(applicant);
     double idle_s = (double)gv_tries_now(applicant->swapper.tries, request->wall_ms) -
                     history->recall.stamp - waited_s(request);
     history->idle_s = (uint32_t)fmin(fmax(idle_s, 0), 2.0 * set->horizon_s);
     if (!is_own &&
-        (!history->is_document || !applicant->is_contended || is_system_prompt(applicant))) {
+        (!history->is_document || !applicant->is_contended || is_shared_prefix(applicant))) {
         return;
     }
     history->blocks = history->recall.upto - history->recall.from;
@@ -203,12 +218,14 @@ static void find_history(struct gv_applicant *applicant)
     bool is_back =
         queue->since_ms > 0 && history->recall.stamp > gv_stamp_from_wall_ms(queue->since_ms);
     /* Until misses show where the cache ends, it may be larger than stated, as with an external
-     * store. Only a session that is let in can prove that, and not during a partition. */
+     * store. Only admitting a session with an older history can prove that. A partition takes no
+     * such samples, so there the limit holds. */
     const struct gv_engine_cache *cache = gv_load_cache(applicant->swapper.load, history->worker);
     bool may_be_cached =
         distance <= set->limit || (!gv_engine_cache_evicts(cache) && !applicant->is_partitioned);
     history->is_expected = may_be_cached && (!queue->is_suspended || is_back);
-    /* The tries may assume a larger cache, as they do for each adapter. */
+    /* The tries may still list an evicted history, because they can assume a larger cache: each
+     * adapter's trie assumes all of it. */
     history->is_evicted =
         queue->is_suspended && !history->is_counted && history->pressure_blocks > set->limit;
     history->is_protected = history->is_counted &&
@@ -232,15 +249,19 @@ static void inherit_room(struct gv_applicant *applicant)
     }
 }
 
-/* Has a burst queued more prefill at the session's home than the horizon, and than the prefill
- * budget lets through? Then the session waits here at no cost, and not in the engine, from where it
- * could not be taken back once the first miss shows thrashing. */
-static bool is_flooded(const struct gv_applicant *applicant)
+/* Has a burst queued so much prefill at the session's home that the limit should apply before any
+ * miss has shown contention? The session then loses nothing by waiting in the node, whereas a
+ * request in the engine's queue cannot be taken back once thrashing shows.
+ *
+ * The backlog must exceed both the horizon and what the prefill budget itself lets through. At the
+ * example engine (admission.h), for a prompt of 32,000 tokens, these are 160,000 tokens and 32,000
+ * + 2 x 32,000 = 96,000 tokens. */
+static bool has_long_backlog(const struct gv_applicant *applicant)
 {
     double speed = gv_applicant_speed(applicant, applicant->home);
     return (double)applicant->facts->queued_bytes[applicant->home] >
            fmax(applicant->home_set.horizon_s * 1000.0 * speed,
-                GV_SOON_MS * speed + 2 * (double)applicant->request->prompt_bytes);
+                GV_ENGINE_QUEUE_MS * speed + 2 * (double)applicant->request->prompt_bytes);
 }
 
 void gv_applicant_find_session(struct gv_applicant *applicant, uint32_t chosen, uint32_t sides)
@@ -252,7 +273,9 @@ void gv_applicant_find_session(struct gv_applicant *applicant, uint32_t chosen, 
     }
     double limit =
         fmin(gv_applicant_limit(applicant, applicant->home, applicant->home_set),
-             is_flooded(applicant) ? (double)applicant->home_set.limit : (double)INFINITY);
+             has_long_backlog(applicant) ? (double)applicant->home_set.limit : (double)INFINITY);
+    /* A member's history should still be cached, and its working set is within the limit. The
+     * request's new tokens are not counted; GV_FILLED_SHARE leaves room for them. */
     applicant->is_member =
         applicant->history.is_expected && (double)applicant->home_set.blocks <= limit / sides;
     if (applicant->history.blocks == 0 && applicant->request->session.turns > 0 &&

@@ -9,9 +9,9 @@
 #include "routing/admission/admission_internal.h"
 #include "routing/policy/policy_internal.h"
 
-/* An engine starts a request soon if it has at most this much work queued. Such a request waits in
- * the engine, which then never idles. */
-#define GV_SOON_MS 2000.0
+/* An engine may have this much work in its own queue. That keeps it from ever idling, and a request
+ * still starts soon. Further requests wait in the node, where they can be reordered. */
+#define GV_ENGINE_QUEUE_MS 2000.0
 
 struct gv_applicant {
     const struct gv_policy *policy;
@@ -20,7 +20,7 @@ struct gv_applicant {
     const struct gv_queue_status *queue;
     struct gv_swapper swapper;
     bool is_partitioned; /* the rules of partition.h apply */
-    bool is_contended;   /* the workers would thrash without admission */
+    bool is_contended;   /* the workers' mean contention is above 1, so they would thrash */
     /* gv_applicant_find_session() sets the rest. */
     uint32_t home; /* the candidate that has the session's history, or most of the prompt */
     struct gv_working_set home_set;
@@ -40,7 +40,8 @@ double gv_applicant_limit(const struct gv_applicant *applicant, uint32_t candida
                           struct gv_working_set set);
 
 /** The bytes that the request adds to a working set: its prompt without the prefix that other
- * sessions share. */
+ * sessions share. A prompt of 34,000 tokens that begins with a shared system prompt of 2,000 adds
+ * 32,000 tokens, whether or not its own history is cached. */
 double gv_applicant_bytes(const struct gv_applicant *applicant, uint32_t candidate);
 
 /** The seconds from the session's last turn to this one's arrival; 0: it had none lately. */

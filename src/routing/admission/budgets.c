@@ -5,7 +5,9 @@
 #include "routing/admission/partition.h"
 #include <math.h>
 
-/* A prompt is short if it takes at most this long to prefill, and this share of the cache. */
+/* A prompt is short if it takes at most SHORT_MS to prefill, and at most SHORT_SHARE of the limit.
+ * At the example engine (admission.h) these are 8,000 and 5,000 tokens, so 5,000 tokens are
+ * short. */
 #define SHORT_MS    500.0
 #define SHORT_SHARE (1.0 / 64)
 /* An engine gets this many requests more than it runs at a time. So it never idles between two
@@ -19,7 +21,7 @@ struct budget {
 
 static const struct budget unlimited = {.limit = INFINITY};
 
-static double short_bytes(const struct gv_applicant *applicant, uint32_t candidate)
+static double longest_short_bytes(const struct gv_applicant *applicant, uint32_t candidate)
 {
     uint64_t limit =
         gv_working_set_bounds(&applicant->swapper, applicant->facts->index[candidate], 0).limit;
@@ -29,35 +31,43 @@ static double short_bytes(const struct gv_applicant *applicant, uint32_t candida
 
 /* ---- batch slots, in sequences ---- */
 
-/* Has the engine itself shown that its batch limit makes requests wait? A burst of prompts can look
- * like that too, and is left to the prefill budget. */
+/* Does the engine itself report a full batch with requests waiting? A burst of long prompts makes
+ * requests wait too, but that is left to the prefill budget. */
 static bool is_batch_full(const struct gv_applicant *applicant, uint32_t candidate)
 {
     uint32_t worker = applicant->facts->index[candidate];
     struct gv_load_report report;
     return applicant->facts->load[candidate] > applicant->facts->slots[candidate] &&
            (double)applicant->facts->queued_bytes[candidate] <=
-               GV_SOON_MS * gv_applicant_speed(applicant, candidate) &&
+               GV_ENGINE_QUEUE_MS * gv_applicant_speed(applicant, candidate) &&
            gv_batch_limit_of(applicant->swapper.load, worker).is_firm &&
            gv_load_heard(applicant->swapper.load, worker, &report) && report.waiting > 0 &&
            report.running >= applicant->facts->slots[candidate];
 }
 
-/* The sequences that may wait in an engine. It serves them in the order of arrival, so they are few
- * where requests must be able to overtake each other. */
-static double engine_queue(const struct gv_applicant *applicant, uint32_t candidate)
+/* The sequences that may wait in an engine's own queue: as many as start within GV_ENGINE_QUEUE_MS.
+ * With 16 slots and responses of 4,000 ms, that is 16 x 2,000 / 4,000 = 8.
+ *
+ * The engine serves that queue in the order of arrival. So requests that others must be able to
+ * overtake (`yields_slots`) get only SPARE_SLOTS, and none while urgent requests are active. */
+static double engine_queue_limit(const struct gv_applicant *applicant, uint32_t candidate)
 {
     if (applicant->queue->yields_slots) {
         return applicant->queue->has_urgent ? 0 : SPARE_SLOTS;
     }
     const struct gv_service_time *service = applicant->facts->service[candidate];
     double response_ms = service->answer_tokens * service->token_ms;
-    return fmax(applicant->facts->slots[candidate] * GV_SOON_MS / response_ms, SPARE_SLOTS);
+    return fmax(applicant->facts->slots[candidate] * GV_ENGINE_QUEUE_MS / response_ms, SPARE_SLOTS);
 }
 
-/* The candidates share this budget, because the score has weighed the wait for a slot against what
- * each has cached. Beside urgent requests, one more slot must stay free. */
-static struct budget slots(const struct gv_applicant *applicant, uint32_t candidate)
+/* One budget covers the slots of all candidates, because the score has already weighed the wait for
+ * a slot at each against its cache hits. While urgent requests are active, one slot stays free for
+ * them.
+ *
+ * The budget always applies to requests that others must be able to overtake. Of the others, it
+ * holds only new sessions of the default class, without contention, and if the chosen engine
+ * reports a full batch. */
+static struct budget slot_budget(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_facts *facts = applicant->facts;
     const struct gv_queue_status *queue = applicant->queue;
@@ -68,9 +78,10 @@ static struct budget slots(const struct gv_applicant *applicant, uint32_t candid
     struct budget budget = {.need = queue->has_urgent ? 2 : 1};
     for (uint32_t i = 0;
          i < applicant->request->eligible_count && budget.use + budget.need > budget.limit; i++) {
-        /* A worker without a limit is about to get that of its peers, if they have one. */
+        /* A worker whose batch limit is unknown is left out. It soon gets that of its peers, if
+         * they have one. */
         if (facts->slots[i] != GV_LOAD_SLOTS_UNKNOWN) {
-            double limit = facts->slots[i] + engine_queue(applicant, i);
+            double limit = facts->slots[i] + engine_queue_limit(applicant, i);
             budget.limit += limit;
             budget.use += fmin(facts->load[i], limit);
         }
@@ -80,7 +91,9 @@ static struct budget slots(const struct gv_applicant *applicant, uint32_t candid
 
 /* ---- KV memory, in blocks ---- */
 
-static struct budget memory(const struct gv_applicant *applicant, uint32_t candidate)
+/* A session may enter while the working set with it stays within GV_FILLED_SHARE of the limit. At
+ * the example engine that is 4,500 blocks, so a history of 500 fits into a set of up to 4,000. */
+static struct budget memory_budget(const struct gv_applicant *applicant, uint32_t candidate)
 {
     if (!applicant->is_contended && applicant->queue->position == GV_POSITION_ALONE) {
         return unlimited;
@@ -95,37 +108,43 @@ static struct budget memory(const struct gv_applicant *applicant, uint32_t candi
 
 /* ---- prefill time, in bytes of prompt ---- */
 
-/* The prompt bytes that a worker has yet to compute. Only streams and the prefill legs of pairs
- * show when their prefill ends. Of other prompts, those count that do not fit into the memory of an
- * engine that reports a queue. */
-static double backlog_at(const struct gv_applicant *applicant, uint32_t candidate)
+/* The prompt bytes that a worker has yet to prefill. Only streams and the prefill legs of pairs
+ * show when their prefill ends, so only they are counted (`watched`). But if the engine reports a
+ * queue, and all uncached prompts exceed its memory, that `excess` cannot have been prefilled
+ * either, and the larger of the two counts. */
+static double prefill_backlog_bytes(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_facts *facts = applicant->facts;
     struct gv_load load = gv_load_get(applicant->swapper.load, facts->index[candidate]);
     double watched = (double)(load.own_watched_bytes + load.remote_watched_bytes);
     double excess = (double)facts->queued_bytes[candidate] - (double)facts->memory_bytes[candidate];
     struct gv_load_report report;
-    bool is_full = excess > watched && facts->memory_bytes[candidate] > 0 &&
-                   gv_load_heard(applicant->swapper.load, facts->index[candidate], &report) &&
-                   report.waiting > 0;
-    return is_full ? excess : watched;
+    bool uses_excess = excess > watched && facts->memory_bytes[candidate] > 0 &&
+                       gv_load_heard(applicant->swapper.load, facts->index[candidate], &report) &&
+                       report.waiting > 0;
+    return uses_excess ? excess : watched;
 }
 
-/* A prompt needs only to begin soon, however long it takes. Once a queue has formed beside running
- * sessions or urgent requests, an engine gets one long prompt at a time, so that these find at most
- * one prefill ahead of them. Which of several ranks has a backlog is not known. */
-static struct budget prefill(const struct gv_applicant *applicant, uint32_t candidate)
+/* Only the backlog counts, and not the request's own prompt, so a prompt of any length may go if it
+ * begins within GV_ENGINE_QUEUE_MS. At the example engine, that is a backlog of up to 32,000
+ * tokens.
+ *
+ * If there is a queue, and also contention or urgent requests, the backlog may be only one short
+ * prompt (5,000 tokens). The engine then gets one long prompt at a time, and members and urgent
+ * requests find at most one prefill ahead of them. */
+static struct budget prefill_budget(const struct gv_applicant *applicant, uint32_t candidate)
 {
     uint32_t worker = applicant->facts->index[candidate];
+    /* If the engine chooses among ranks, the node cannot know which of them has the backlog. */
     if (gv_engine_cache_told(gv_load_cache(applicant->swapper.load, worker)).rank_count > 1) {
         return unlimited;
     }
-    bool takes_turns = (applicant->is_contended || applicant->queue->has_urgent) &&
-                       applicant->queue->position != GV_POSITION_ALONE;
-    return (struct budget){.use = backlog_at(applicant, candidate),
-                           .limit = takes_turns
-                                        ? short_bytes(applicant, candidate)
-                                        : GV_SOON_MS * gv_applicant_speed(applicant, candidate)};
+    bool is_one_at_a_time = (applicant->is_contended || applicant->queue->has_urgent) &&
+                            applicant->queue->position != GV_POSITION_ALONE;
+    return (struct budget){
+        .use = prefill_backlog_bytes(applicant, candidate),
+        .limit = is_one_at_a_time ? longest_short_bytes(applicant, candidate)
+                                  : GV_ENGINE_QUEUE_MS * gv_applicant_speed(applicant, candidate)};
 }
 
 /* ---- the table ---- */
@@ -133,11 +152,11 @@ static struct budget prefill(const struct gv_applicant *applicant, uint32_t cand
 static const struct {
     enum gv_hold_reason reason;
     struct budget (*measure)(const struct gv_applicant *applicant, uint32_t candidate);
-    bool is_per_turn; /* otherwise a session needs it only to enter a working set */
+    bool applies_to_members; /* otherwise a session needs it only to enter a working set */
 } budgets[] = {
-    {GV_HOLD_SLOTS, slots, true},
-    {GV_HOLD_MEMORY, memory, false},
-    {GV_HOLD_PREFILL, prefill, false},
+    {GV_HOLD_SLOTS, slot_budget, true},
+    {GV_HOLD_MEMORY, memory_budget, false},
+    {GV_HOLD_PREFILL, prefill_budget, false},
 };
 
 enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint32_t candidate)
@@ -148,10 +167,11 @@ enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint3
         return GV_HOLD_SLOTS;
     }
     for (size_t i = 0; i < sizeof budgets / sizeof budgets[0]; i++) {
-        if (!budgets[i].is_per_turn && applicant->is_member && candidate == applicant->home) {
+        if (!budgets[i].applies_to_members && applicant->is_member &&
+            candidate == applicant->home) {
             continue;
         }
-        if (!budgets[i].is_per_turn && is_behind && !applicant->is_partitioned) {
+        if (!budgets[i].applies_to_members && is_behind && !applicant->is_partitioned) {
             return GV_HOLD_TURN;
         }
         struct budget budget = budgets[i].measure(applicant, candidate);
@@ -162,13 +182,20 @@ enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint3
     return GV_HOLD_NONE;
 }
 
-/* The size that counts as short falls as the share is used up, slowly at first. So no size is a
- * threshold at which the throughput jumps, and the shortest requests are the last to be queued. */
-bool gv_budgets_let_pass(const struct gv_applicant *applicant, uint32_t candidate)
+/* A request passes while
+ *
+ *      share of the engines' time that short requests have lately taken <= share x (1 - size^2)
+ *
+ * where `size` is its prompt as a fraction of the longest short one. At the example engine under
+ * contention, 2,500 tokens have a size of 0.5, and pass up to 0.15 x 0.75 = 11 %. 4,500 tokens pass
+ * up to 3 %, and more than 5,000 never do. So no size is a threshold at which the throughput jumps,
+ * and the shortest requests are the last to be queued. */
+bool gv_budgets_may_pass_as_short(const struct gv_applicant *applicant, uint32_t candidate)
 {
-    double size = gv_applicant_bytes(applicant, candidate) / short_bytes(applicant, candidate);
-    /* Where they evict no session, it pays to serve them first, in all the time that the queue
-     * leaves. */
+    double size =
+        gv_applicant_bytes(applicant, candidate) / longest_short_bytes(applicant, candidate);
+    /* Without contention, short requests evict no session, so they may use all the time that is not
+     * reserved for swaps: 0.7 by default. */
     double share = fmax(applicant->is_contended ? 0 : 1 - applicant->policy->options.swap_share,
                         GV_TOLERATED_SHARE);
     return !applicant->queue->is_suspended &&

@@ -4,13 +4,23 @@
  * The contested blocks of all nodes flow into a leaky bucket. Misses that cost the engine little of
  * its time drain away, and so do short bursts. Only thrashing fills the bucket. While it
  * is full, one trial after another checks that the limit of the working set prevents misses.
+ *
+ * The bucket's level is the contention. Its unit is the limit of the working set:
+ *
+ *      level += contested blocks / limit - GV_TOLERATED_SHARE x elapsed time / fill time
+ *
+ * The fill time is that of prefilling the whole limit, 20 s at the example engine (admission.h).
+ * There, a miss of 500 blocks counts three times (swap_accounting.c) and adds 1,500 / 5,000 = 0.3,
+ * while 0.15 drains in 20 s. So four such misses within 20 s raise the level from 0 to above 1.
  */
 #include "routing/admission/admission_internal.h"
 
 #include "grapevine/base/decay.h"
 #include <math.h>
 
-/* Requests wait above a contention of 1. The rest carries admission over a gap in the queue. */
+/* Requests wait for memory above a contention of 1. The level may rise to this, so that a short gap
+ * in the queue does not switch admission off: draining from 2 to 1 takes 133 s at the example
+ * engine. */
 #define CONTENTION_MAX 2.0
 /* A slow decode step on a GPU. The measured TPOT also includes the prefills of other requests, so
  * without this bound, thrashing would make turns seem too slow to protect. */
@@ -18,12 +28,13 @@
 /* A turn and its pause may take this share of the time in which the engine fills its cache. */
 #define QUICK_TURN_SHARE 0.8
 
-/* A trial lasts until histories of this many times the limit have returned. It fails if the later
- * half miss more than FAILED_SHARE as often as those beyond the limit. */
-#define TRIAL_LIMITS 8.0
-#define FAILED_SHARE 0.75
+/* A trial lasts until histories of TRIAL_LIMITS times the limit have returned to a working set
+ * within its limit. It fails if their miss rate is above FAILED_MISS_RATIO of that without
+ * queueing. */
+#define TRIAL_LIMITS      8.0
+#define FAILED_MISS_RATIO 0.75
 /* The first backoff lasts this many times as long as its trial, so that trials cost little. */
-#define BACKOFF_TRIALS 8.0
+#define BACKOFF_FACTOR 8.0
 /* Limit of models: Seconds for which admission control backs off from a worker.
  * Beyond: Queueing for memory is tried again if the engine still misses. */
 #define BACKOFF_MAX_S 3600u
@@ -45,6 +56,23 @@ void gv_contention_back_off(const struct gv_swapper *swapper, uint32_t worker, u
     }
 }
 
+/* Has queueing failed to reduce the misses? `judged` is the blocks of the trial's later half.
+ *
+ * The miss rate without queueing is that of the histories that returned to a set beyond its limit.
+ * The queue forms before thrashing is at its worst, which makes that rate too low, so twice the
+ * limit is added as misses. With a limit of 5,000 blocks, and 6,000 of 10,000 such blocks missed,
+ * it is (6,000 + 10,000) / (10,000 + 10,000) = 0.8. The trial then fails if more than 0.75 x 0.8 =
+ * 60 % of the judged blocks missed. */
+static bool has_trial_failed(const struct gv_swap_trial *trial, double judged, double limit,
+                             uint32_t ranks)
+{
+    double unqueued_miss_rate = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
+    /* If the engine chooses among ranks, queueing helps only the turns that reach their own. */
+    double least_gain = (1 - FAILED_MISS_RATIO) / fmax(ranks, 1);
+    return trial->within_missed > (1 - least_gain) * unqueued_miss_rate * judged;
+}
+
+/* Add the traffic to the trial. If that completes it, judge it and begin the next one. */
 static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
                       const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
 {
@@ -56,28 +84,29 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
     trial->beyond_missed =
         gv_decay(trial->beyond_missed, kept, (double)added[GV_TRAFFIC_BEYOND_MISSED]);
     trial->within += (double)added[GV_TRAFFIC_WITHIN];
-    /* Outcomes arrive late, so those of the first half may be due to an earlier limit. */
+    /* Hits and misses become known late, so those in the first half of a trial may date from before
+     * it. Only the later half is judged. */
     double judged = fmax(trial->within - TRIAL_LIMITS / 2 * limit, 0);
     trial->within_missed += (double)added[GV_TRAFFIC_WITHIN_MISSED] *
                             fmin(judged / fmax((double)added[GV_TRAFFIC_WITHIN], 1), 1);
-    /* A limit that has fallen so far could pass where the last one would have failed. */
-    bool is_void = gv_swap_backoff_until(swapper->load, worker) != 0 ||
-                   gv_contention_of(swapper->load, worker) <= 1 || trial->began_at == 0 ||
-                   limit < FAILED_SHARE * trial->limit;
-    if (!is_void) {
+    /* A trial starts again without a verdict while nothing is queued for memory. It also does if
+     * the limit has fallen by more than a quarter: the misses so far show only that the old limit
+     * was too high, and the new one may well prevent them. */
+    bool must_restart = gv_swap_backoff_until(swapper->load, worker) != 0 ||
+                        gv_contention_of(swapper->load, worker) <= 1 || trial->began_at == 0 ||
+                        limit < FAILED_MISS_RATIO * trial->limit;
+    if (!must_restart) {
         if (trial->within <= TRIAL_LIMITS * limit) {
             return;
         }
-        /* The queue forms before thrashing is at its worst, so two caches of misses are added. */
-        double without = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
-        /* If the engine chooses among ranks, queueing helps only the turns that reach their own. */
         uint32_t ranks = gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count;
-        double least_gain = (1 - FAILED_SHARE) / fmax(ranks, 1);
-        bool has_failed = trial->within_missed > (1 - least_gain) * without * judged;
-        /* Where queueing has just helped, the cache has more likely shrunk. Its estimate gets one
-         * more trial to follow. */
+        bool has_failed = has_trial_failed(trial, judged, limit, ranks);
+        /* If the last trial passed, queueing does help here, and the cache has more likely shrunk.
+         * So the first failure is forgiven, which gives the size estimate time to follow. A backoff
+         * after a trial of 100 s lasts about 800 s, and twice as long after each further failure in
+         * a row. */
         if (has_failed && !trial->has_passed) {
-            double backoff_s = BACKOFF_TRIALS * (now - trial->began_at + 1) * exp2(trial->failures);
+            double backoff_s = BACKOFF_FACTOR * (now - trial->began_at + 1) * exp2(trial->failures);
             gv_contention_back_off(swapper, worker, now + (uint32_t)fmin(backoff_s, BACKOFF_MAX_S),
                                    wall_ms);
         } else {
@@ -90,13 +119,13 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
     trial->began_at = now;
 }
 
-/* Does it pay to keep paused sessions cached? Their memory is missing from the batch for a pause,
- * and the limit leaves some unused during each response. That must be worth less than the prefill
- * which it saves, so a turn must take clearly less time than `fill_ms`, in which the engine
- * computes its whole cache.
+/* Does it pay to keep paused sessions cached? Their memory is missing from the batch during each
+ * pause, and the limit leaves some memory unused during each response. That must cost less than the
+ * prefill that it saves. So a response and its pause must take clearly less than `fill_ms`, the
+ * time in which the engine prefills its whole cache.
  *
- * A cache of 300,000 tokens fills in 20 s at 15,000 tokens a second. Pauses of 3 s and responses of
- * 200 tokens at 20 ms make a turn of 7 s, which pays. With responses of 800 tokens, 19 s do not. */
+ * At the example engine, the bound is 0.8 x 20 = 16 s. A pause of 3 s and 200 tokens at a TPOT of
+ * 20 ms make a turn of 7 s, which pays. With 800 tokens, 19 s do not. */
 static bool is_turn_quick(const struct gv_swapper *swapper, uint32_t worker, double fill_ms)
 {
     struct gv_service_time service = gv_load_belief(swapper->load, worker).service;
@@ -105,12 +134,15 @@ static bool is_turn_quick(const struct gv_swapper *swapper, uint32_t worker, dou
     return pause_ms + response_ms < QUICK_TURN_SHARE * fill_ms;
 }
 
-/* The share of a rank's limit that its running requests take; 0 for any other worker. Ranks that
- * step together generate hardly a token while one of them prefills. So a burst of sessions fills
- * all their caches before any turn has ended, and the first confirmed miss comes minutes later. The
- * engine's gauge, if it has one, must agree, since the size may be understated. An old report does
- * no harm, because it only bounds the nodes' own count. */
-static double running_share(const struct gv_swapper *swapper, uint32_t worker, double limit)
+/* The share of a data-parallel rank's limit that its running requests take; 0 for any other worker.
+ * It is a lower bound of the contention. Ranks that step together generate hardly a token while one
+ * of them prefills. So a burst of sessions fills all their caches before any turn has ended, and
+ * the first confirmed miss would come minutes too late.
+ *
+ * The limit may be too low, so the engine's KV usage, if it reports any, must be above
+ * GV_FILLED_SHARE too. Requests of 6,000 blocks at a limit of 5,000 give 1.2, but at a usage of
+ * 72 % only 0.72 / 0.9 = 0.8. An old report does no harm, because it can only lower the result. */
+static double rank_running_share(const struct gv_swapper *swapper, uint32_t worker, double limit)
 {
     struct gv_load load = gv_load_get(swapper->load, worker);
     double blocks = (double)(load.own_kv_bytes + load.remote_kv_bytes) / swapper->block_bytes;
@@ -127,14 +159,14 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     double limit = (double)gv_working_set_bounds(swapper, worker, wall_ms).limit;
-    double passed_ms = fmax((double)wall_ms - (double)state->averaged_at_ms, 0);
+    double elapsed_ms = fmax((double)wall_ms - (double)state->averaged_at_ms, 0);
     double fill_ms = limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
-    double drained = GV_TOLERATED_SHARE * passed_ms / fill_ms;
+    double drained = GV_TOLERATED_SHARE * elapsed_ms / fill_ms;
     double level = fmax(gv_contention_of(swapper->load, worker) - drained, 0);
     if (is_turn_quick(swapper, worker, fill_ms)) {
         level += (double)added[GV_TRAFFIC_CONTESTED] / limit;
     }
-    level = fmax(level, running_share(swapper, worker, limit));
+    level = fmax(level, rank_running_share(swapper, worker, limit));
     run_trial(swapper, worker, added, wall_ms);
     if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {
         level = 0;

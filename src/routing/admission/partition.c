@@ -1,8 +1,9 @@
 /* partition.c - see partition.h. */
 #include "routing/admission/partition.h"
 
-/* Has a node that this one cannot reach served the turn before this request? Old nodes publish no
- * turns, so the tries must lack it too. */
+/* Has a node that this one cannot reach served the turn before this request? Then the prompt has a
+ * response to a longer prompt than the session's last known turn. Nodes of old versions publish no
+ * turns, so the tries must lack that prompt too. */
 static bool has_missed_turn(const struct gv_policy_request *request,
                             const struct gv_policy_facts *facts)
 {
@@ -38,7 +39,7 @@ uint32_t gv_partition_detect(struct gv_applicant *applicant)
     }
     bool has_missed = false;
     bool thrashes = false;
-    double session_lead = 0;
+    double session_excess = 0;
     double foreign_excess = 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
         uint32_t worker = applicant->facts->index[i];
@@ -46,14 +47,17 @@ uint32_t gv_partition_detect(struct gv_applicant *applicant)
         (void)gv_load_heard(policy->load, worker, &report);
         has_missed |= atomic_load(&gv_load_swap_state(policy->load, worker)->split_until) >= now;
         thrashes |= gv_contention_of(policy->load, worker) > 1;
-        session_lead +=
+        session_excess +=
             2 * gv_mean_sessions_of(policy->load, worker) - gv_mean_load_of(policy->load, worker);
         foreign_excess +=
             report.foreign - GV_LOAD_FOREIGN_SHARE * ((double)report.running + report.waiting);
     }
-    /* If most requests belong to no session, their shared prefixes are worth more than an
-     * agreement. */
-    bool turns_alternate = has_missed && session_lead > 0;
+    /* Missed turns count only if the sessions are more than half as many as the requests in flight.
+     * Otherwise most requests belong to no session, and routing them by their shared prefixes is
+     * worth more than agreeing with the other side. */
+    bool turns_alternate = has_missed && session_excess > 0;
+    /* If clients keep their side, no turn is missed. The evidence is then that more than
+     * GV_LOAD_FOREIGN_SHARE of the engines' requests are unknown to this side. */
     applicant->is_partitioned =
         turns_alternate ||
         (applicant->queue->position != GV_POSITION_ALONE && thrashes && foreign_excess > 0);

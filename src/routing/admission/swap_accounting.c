@@ -4,7 +4,8 @@
 #include "routing/admission/admission_internal.h"
 #include "routing/placement/counting.h"
 
-/* A miss counts this many times, since more are on their way when it becomes known. */
+/* A miss counts this many times for the contention. It becomes known only with its response, and by
+ * then further misses are queued in the engine. */
 #define MISS_WEIGHT 3.0
 
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
@@ -14,9 +15,11 @@ static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint6
     }
 }
 
-/* Count a history that a wait keeps cached. A document counts for less, so that hits on shared
- * prefixes do not keep a queue alive. */
-static void add_kept(const struct gv_swapper *swapper, const struct gv_session_history *history)
+/* Count a history as contested that is still cached only because requests wait. Without this,
+ * contention would drain away as soon as admission prevents the misses. A document counts a third,
+ * so that hits on shared prefixes do not keep a queue alive. */
+static void add_protected_history(const struct gv_swapper *swapper,
+                                  const struct gv_session_history *history)
 {
     add_traffic(gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
                 history->is_document ? history->blocks / 3 : history->blocks);
@@ -37,17 +40,17 @@ void gv_swap_note_decision(const struct gv_placement *placement,
     const struct gv_session_history *history = &hold->history;
     struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
     atomic_store_explicit(&state->is_partitioned, hold->is_partitioned, memory_order_relaxed);
-    bool is_out = hold->reason == GV_HOLD_NONE ? decision->worker != history->worker
-                                               : hold->reason != GV_HOLD_SLOTS;
-    if (history->is_counted && is_out != queue_status->is_suspended) {
+    bool is_outside_set = hold->reason == GV_HOLD_NONE ? decision->worker != history->worker
+                                                       : hold->reason != GV_HOLD_SLOTS;
+    if (history->is_counted && is_outside_set != queue_status->is_suspended) {
         int64_t blocks = history->blocks;
         gv_working_set_exclude(&swapper, history->worker, history->recall.stamp,
-                               is_out ? blocks : -blocks);
+                               is_outside_set ? blocks : -blocks);
         /* A session that is suspended for memory did return in time, so it counts like a hit.
          * Otherwise many suspensions would end admission just when it is needed. */
         if (hold->reason == GV_HOLD_MEMORY ||
             (hold->reason != GV_HOLD_NONE && history->is_protected)) {
-            add_kept(&swapper, history);
+            add_protected_history(&swapper, history);
         }
         if (hold->reason != GV_HOLD_NONE) {
             add_reused(gv_load_swap_state(placement->load, history->worker), history);
@@ -82,8 +85,8 @@ static _Atomic uint32_t *running_slot(struct gv_swap_state *state, uint32_t sess
 }
 
 /* Let the request count its session's history. Returns false if an overlapping turn does so. */
-static bool take_history(struct gv_swap_state *state, uint32_t session,
-                         struct gv_reservation *reservation)
+static bool claim_history(struct gv_swap_state *state, uint32_t session,
+                          struct gv_reservation *reservation)
 {
     uint32_t running = 0;
     if (session != 0 &&
@@ -94,9 +97,10 @@ static bool take_history(struct gv_swap_state *state, uint32_t session,
     return session == 0 || running != session;
 }
 
-/* First turns and single prompts count too. Where they are most of the load, few held requests are
- * overtaken by their own later turns, and the wait lets short prompts pass long ones. Threads may
- * lose each other's samples, which a mean tolerates. */
+/* Update the moving average of gv_overlap_of(). First turns and single prompts count as not
+ * overlapping. Where they are most of the load, a queue is still useful: few held requests are
+ * overtaken by their own later turns, and short prompts can pass long ones. Threads may lose each
+ * other's samples, which a mean tolerates. */
 static void note_overlap(struct gv_swap_state *state, bool overlaps)
 {
     double share = atomic_load_explicit(&state->overlap, memory_order_relaxed);
@@ -104,23 +108,27 @@ static void note_overlap(struct gv_swap_state *state, bool overlaps)
                           memory_order_relaxed);
 }
 
-/* The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
- * it shares with requests that run already. All that is cached counts as such a prefix, except a
- * history that the request has taken. */
+/* The bytes of KV memory that the request will hold: its prompt and its expected response, less the
+ * prefix that it shares with running requests. At an idle worker it shares nothing. Otherwise all
+ * that is cached counts as shared, except the session's history if this request counts that.
+ *
+ * A turn of 34,000 tokens with a shared system prompt of 2,000 and a response of 200 holds 32,200
+ * tokens. An overlapping turn holds only its new tokens and its response. */
 static uint64_t kv_bytes_of(const struct gv_plan *plan, const struct gv_decision *decision,
-                            bool has_taken, uint32_t block_bytes)
+                            bool counts_history, uint32_t block_bytes)
 {
     const struct gv_session_history *history = &decision->hold.history;
-    uint64_t shared_bytes = has_taken && history->blocks > 0 && history->worker == decision->worker
-                                ? (uint64_t)history->recall.from * block_bytes
-                                : decision->held_bytes;
+    uint64_t shared_bytes =
+        counts_history && history->blocks > 0 && history->worker == decision->worker
+            ? (uint64_t)history->recall.from * block_bytes
+            : decision->held_bytes;
     return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared_bytes : 0);
 }
 
 /* Will the history of a request that is being sent miss for lack of room? An overloaded engine
- * confirms that only a minute later, when it has worked off its queue. A stated size may be wrong,
- * so the engine must also report a queue and full memory, which leaves none for paused sessions.
- * That says nothing of a farther tier. */
+ * confirms that only a minute later, when it has worked off its queue. The estimated size may be
+ * wrong, so the engine must also report a queue and full memory, which leaves none for paused
+ * sessions. An engine with a host tier or a store may still have the history there. */
 static bool will_miss(const struct gv_swapper *swapper, const struct gv_decision *decision,
                       struct gv_working_set set)
 {
@@ -136,7 +144,9 @@ static bool will_miss(const struct gv_swapper *swapper, const struct gv_decision
                GV_TIER_DEVICE;
 }
 
-/* Such a miss stands for all that exceeds the limit. */
+/* A foreseen miss counts like a confirmed one, or as all the blocks beyond the limit if that is
+ * more, since those will miss too. A history of 500 blocks at a pressure of 7,000 and a limit of
+ * 5,000 counts max(3 x 500, 2,000) = 2,000 blocks. */
 static void add_foreseen_miss(const struct gv_swapper *swapper,
                               const struct gv_reservation *reservation)
 {
@@ -159,9 +169,9 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
     struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
     uint64_t blocks = plan->text_bytes / placement->block_bytes;
     uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
-    bool has_taken = take_history(state, plan->session.id, reservation);
-    note_overlap(state, !has_taken);
-    reservation->kv_bytes = kv_bytes_of(plan, decision, has_taken, placement->block_bytes);
+    bool counts_history = claim_history(state, plan->session.id, reservation);
+    note_overlap(state, !counts_history);
+    reservation->kv_bytes = kv_bytes_of(plan, decision, counts_history, placement->block_bytes);
     gv_counting_hold_memory(placement->load, reservation, 1);
     add_traffic(state, GV_TRAFFIC_SENT, blocks);
     add_traffic(state, GV_TRAFFIC_CYCLES, reservation->leg == 0 ? decision->hold.cycle_s : 0);
@@ -171,7 +181,7 @@ void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_pla
         add_reused(state, history);
     }
     if (history->is_protected) {
-        add_kept(&swapper, history);
+        add_protected_history(&swapper, history);
     } else if (history->blocks > 0) {
         add_foreseen_miss(&swapper, reservation);
     }
@@ -196,8 +206,8 @@ void gv_swap_note_ended(const struct gv_placement *placement,
 }
 
 /* Has another request used the recalled prefix since this one was sent? */
-static bool was_shared(const struct gv_swapper *swapper, const struct gv_plan_leg *leg,
-                       const struct gv_reservation *reservation)
+static bool was_used_since_sent(const struct gv_swapper *swapper, const struct gv_plan_leg *leg,
+                                const struct gv_reservation *reservation)
 {
     const struct gv_session_history *history = &reservation->decision.hold.history;
     struct gv_tries_recall now;
@@ -206,9 +216,9 @@ static bool was_shared(const struct gv_swapper *swapper, const struct gv_plan_le
            now.upto == history->recall.upto && now.stamp > reservation->sent_stamp;
 }
 
-/* Would a miss be due to other sessions? For a document the stack distance replaces the
- * pressure, which lacks the documents of running requests. It must also have had no other reader.
- */
+/* Would a miss be due to other sessions that have filled the cache? For a document, its stack
+ * distance decides, because the pressure lacks the documents of running requests. No other request
+ * may have used the document meanwhile. */
 static bool is_contested(const struct gv_swapper *swapper, const struct gv_plan *plan,
                          const struct gv_reservation *reservation, uint64_t limit)
 {
@@ -220,9 +230,15 @@ static bool is_contested(const struct gv_swapper *swapper, const struct gv_plan 
     const char *key = history->shares_cache ? NULL : plan->legs[0].key;
     return gv_tries_blocks_since(swapper->tries, key, history->worker, history->recall.stamp) >
                limit &&
-           !was_shared(swapper, &plan->legs[0], reservation);
+           !was_used_since_sent(swapper, &plan->legs[0], reservation);
 }
 
+/* Set what a miss would add to the contention, and whether the outcome counts for the trial.
+ *
+ *      contested blocks = MISS_WEIGHT x lost share of the history x weight in blocks
+ *
+ * A history of 500 blocks that is lost entirely adds 3 x 500 = 1,500 blocks. If it returned quickly
+ * to a set that is 1,000 blocks above its limit, its weight is 1,000, and it adds 3,000. */
 static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan *plan,
                           const struct gv_reservation *reservation,
                           const struct gv_placement_answer *answer, struct gv_working_set set,
@@ -234,18 +250,20 @@ static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan
                     plan->legs[0].count;
     double lost = outcome->blocks - fmax(cached - outcome->shared, 0);
     double excess = (double)history->pressure_blocks - (double)set.limit;
-    /* A session that returns quickly stands for all that exceeds the limit, whose outcomes are
-     * still queued in the engine. Overlapping turns inflate that excess. */
-    bool is_typical = outcome->blocks > 0 && !history->is_document &&
-                      4 * history->pause_s < set.horizon_s &&
-                      gv_overlap_of(swapper->load, history->worker) < 1 / GV_OVERLAP_TURNS;
-    outcome->weight = (uint32_t)fmax(outcome->blocks, is_typical ? excess : 0);
+    /* If even a session that returns within a quarter of the horizon misses, all blocks beyond the
+     * limit will, and their responses are still queued in the engine. So it weighs as much as that
+     * excess, unless overlapping turns inflate the excess. */
+    bool stands_for_excess = outcome->blocks > 0 && !history->is_document &&
+                             4 * history->pause_s < set.horizon_s &&
+                             gv_overlap_of(swapper->load, history->worker) < 1 / GV_OVERLAP_TURNS;
+    outcome->weight = (uint32_t)fmax(outcome->blocks, stands_for_excess ? excess : 0);
     if (lost >= 1 && history->pause_s <= set.horizon_s &&
         is_contested(swapper, plan, reservation, set.limit)) {
         outcome->contested = (uint32_t)(MISS_WEIGHT * lost * outcome->weight / outcome->blocks);
     }
     bool has_returned = history->is_counted && !decision->hold.is_partitioned;
-    /* A miss during a probe beyond the estimated size refutes the probe, and not the queue. */
+    /* A miss during a probe beyond the estimated size shows that the probe went too far, and not
+     * that queueing is useless. So it does not count for the trial. */
     outcome->is_within =
         has_returned && excess <= 0 &&
         history->pressure_blocks <= gv_tries_worker_capacity(swapper->tries, history->worker);

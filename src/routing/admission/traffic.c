@@ -11,7 +11,8 @@
 #include <string.h>
 
 /* gv_swap_has_reuse() looks at a worker's latest traffic, as many blocks as RECENT_LIMITS times its
- * limit. It is false if more than COMPUTED_SHARE_MAX of them needed prefill in any case. */
+ * limit. It is false if more than COMPUTED_SHARE_MAX of them were expected to need prefill: with a
+ * limit of 5,000 blocks, more than 13,400 of the last 20,000. */
 #define COMPUTED_SHARE_MAX 0.67
 #define RECENT_LIMITS      4.0
 
@@ -39,28 +40,34 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t added[GV_TR
                           memory_order_relaxed);
 }
 
-/* Ended sessions take the room of others only where admission limits the working set. Until misses
- * have confirmed the reported size, they are a margin for a limit that probes too far. */
+/* Shorten the retention from the horizon to GV_RETENTION_PAUSES mean pauses, plus 1 s for the
+ * rounding of stamps: 7 s for pauses of 3 s. Sessions that have ended then free their room sooner.
+ *
+ * That matters only where the working set is limited: under contention, or with a host tier. Under
+ * contention it also waits until misses have confirmed the cache's size. Until then, the room of
+ * ended sessions is a margin in case the limit probes too far. */
 static void review_retention(const struct gv_swapper *swapper, uint32_t worker,
                              struct gv_working_set set)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     const struct gv_engine_cache *cache = gv_load_cache(swapper->load, worker);
-    /* Misses just below a reported size that still stands leave nothing to probe either. */
+    /* The size also counts as confirmed if the engine has reported it and the probe has reached the
+     * distance at which misses begin. */
     bool is_confirmed = cache->probe_blocks == 0 ||
                         (cache->probe_blocks >= cache->most_blocks &&
                          gv_load_belief(swapper->load, worker).cache_source == GV_SOURCE_ENGINE);
     bool is_limited = state->contention > 1 && gv_engine_cache_evicts(cache) &&
-                      (is_confirmed || state->return_s > 0);
-    double return_s = 0;
+                      (is_confirmed || state->learned_retention_s > 0);
+    double retention_s = 0;
     if (state->recent_reused > (double)set.limit &&
         (is_limited || isfinite(gv_working_set_load_ms(swapper, worker)))) {
-        return_s = GV_RETENTION_PAUSES * state->mean_pause_s + 1;
+        retention_s = GV_RETENTION_PAUSES * state->mean_pause_s + 1;
         state->grain_s = gv_tries_grain_s(swapper->tries, worker, set.oldest_stamp);
     }
-    /* A change that is finer than the ring of exclusions would only make its width flicker. */
-    if (fabs(return_s - state->return_s) > return_s * 2 / GV_SWAP_SLOTS) {
-        state->return_s = (uint32_t)fmin(return_s, set.horizon_s);
+    /* Changes of up to an eighth are ignored. They would only make the width of the slots in
+     * gv_working_set_exclude() flicker. */
+    if (fabs(retention_s - state->learned_retention_s) > retention_s * 2 / GV_SWAP_SLOTS) {
+        state->learned_retention_s = (uint32_t)fmin(retention_s, set.horizon_s);
     }
 }
 
@@ -85,7 +92,11 @@ double gv_overlap_of(struct gv_load_table *load, uint32_t worker)
     return atomic_load_explicit(&gv_load_swap_state(load, worker)->overlap, memory_order_relaxed);
 }
 
-/* By Little's law, the seconds of the cycles that end in each second are the number of sessions. */
+/* Update the means over GV_QUEUE_PERIOD_MS. Each is a decaying sum, divided by that period.
+ *
+ * The sessions follow from Little's law: their number is the rate of turns times the time from one
+ * turn to the next. 2 turns a second that each come 7 s after the last one are 14 sessions. The
+ * paused blocks follow in the same way from the blocks that return and their idle time. */
 static void review_load(const struct gv_swapper *swapper, uint32_t worker,
                         const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
 {
@@ -100,10 +111,10 @@ static void review_load(const struct gv_swapper *swapper, uint32_t worker,
     atomic_store_explicit(&state->mean_sessions, sessions, memory_order_relaxed);
     double idle = (double)added[GV_TRAFFIC_IDLE] * 1000 / GV_QUEUE_PERIOD_MS;
     atomic_store(&state->mean_idle, gv_decay(state->mean_idle, factor, idle));
-    double passed_ms = (double)added[GV_TRAFFIC_PASSED] * swapper->block_bytes /
-                       gv_load_prefill_speed(swapper->load, worker);
+    double short_prefill_ms = (double)added[GV_TRAFFIC_PASSED] * swapper->block_bytes /
+                              gv_load_prefill_speed(swapper->load, worker);
     atomic_store(&state->passing_share,
-                 gv_decay(state->passing_share, factor, passed_ms / GV_QUEUE_PERIOD_MS));
+                 gv_decay(state->passing_share, factor, short_prefill_ms / GV_QUEUE_PERIOD_MS));
 }
 
 bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms,

@@ -6,16 +6,20 @@
  * node adds a correction: the blocks of all its running requests, less those of its running and
  * suspended ones that the tries still count. It keeps the latter in a ring of slots by stamp, from
  * which they drop out together with the blocks in the tries.
+ *
+ * For example, the tries count 4,000 blocks. Of these, 500 are of a suspended session and 1,000 of
+ * running requests. Another request of 600 blocks has run for longer than the retention. The
+ * correction is 1,600 - 1,500 = 100, and the working set has 4,100 blocks.
  */
 #include "routing/admission/admission_internal.h"
 
-/* The horizon, as a share of the time that the engine needs to prefill as many blocks as the
- * limit. */
+/* The horizon, as a share of the time in which the engine prefills as many blocks as the limit. The
+ * example engine (admission.h) takes 20 s for that, so its horizon is 10 s. */
 #define HORIZON_SHARE 0.5
 #define HORIZON_MAX_S 86400.0
-/* A pause is measured from the history's stamp. Renewing that at the end of a response costs an
- * operation, so it is left out while the error is at most this share of the times with which pauses
- * are compared. */
+/* A pause is measured from the history's stamp. Renewing the stamp at the end of a response costs a
+ * message to all nodes, so short responses skip it. The resulting error, the slack, is at most this
+ * share of the horizon, and of the time to load the device memory from a host tier. */
 #define SLACK_SHARE (1.0 / 3)
 
 double gv_working_set_load_ms(const struct gv_swapper *swapper, uint32_t worker)
@@ -32,8 +36,9 @@ struct gv_working_set gv_working_set_bounds(const struct gv_swapper *swapper, ui
                                             uint64_t wall_ms)
 {
     const struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
-    /* Only a queue hides the hits beyond the estimate, so only then is there a reason to probe. In
-     * a partition no miss is sampled, so a probe that fails would never end. */
+    /* Under contention the limit keeps sessions within the estimated size, so no hit could show
+     * that the cache is larger. Only then does the limit probe beyond the estimate. In a partition
+     * no miss is sampled, so a probe that fails would never end. */
     bool probes = gv_contention_of(swapper->load, worker) > 1 && !state->is_partitioned;
     struct gv_working_set set = {
         .limit = gv_engine_cache_usable(gv_load_cache(swapper->load, worker),
@@ -41,18 +46,19 @@ struct gv_working_set gv_working_set_bounds(const struct gv_swapper *swapper, ui
     double fill_ms =
         (double)set.limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
     uint32_t now = gv_tries_now(swapper->tries, wall_ms);
-    /* Stamps are whole seconds, so a horizon of one covers pauses of up to two. An engine that
-     * fills its cache in less time would wait for sessions that it can as well compute again. */
+    /* Stamps are whole seconds, so a horizon of 1 s would cover pauses of up to 2 s. An engine that
+     * fills its cache in less than that gets a horizon of 0, since it can as well compute sessions
+     * again as wait for them. */
     double horizon_s = HORIZON_SHARE * fill_ms / 1000;
     set.horizon_s = horizon_s < 1 ? 0 : (uint32_t)fmin(horizon_s + 0.5, HORIZON_MAX_S);
     double finest_s = fmin(set.horizon_s, gv_working_set_load_ms(swapper, worker) / 1000);
     set.slack_s = (uint32_t)fmin(SLACK_SHARE * finest_s, gv_tries_touch_interval_s(swapper->tries));
-    /* The tries count by intervals, which may be as long as a pause. So a retention below the
-     * horizon reaches back to the start of one. */
-    uint32_t return_s = state->return_s;
+    /* The tries count blocks in intervals of `grain_s`, which may be as long as a pause. So a
+     * retention below the horizon is extended to the start of an interval. */
+    uint32_t learned_s = state->learned_retention_s;
     uint32_t grain_s = state->grain_s;
-    bool is_shorter = return_s > 0 && return_s + grain_s <= set.horizon_s;
-    set.retention_s = is_shorter ? return_s : set.horizon_s;
+    bool is_shorter = learned_s > 0 && learned_s + grain_s <= set.horizon_s;
+    set.retention_s = is_shorter ? learned_s : set.horizon_s;
     set.oldest_stamp = now > set.retention_s ? now - set.retention_s : 0;
     set.oldest_stamp -= is_shorter && grain_s > 1 ? set.oldest_stamp % grain_s : 0;
     return set;
@@ -76,9 +82,11 @@ int64_t gv_working_set_correction(const struct gv_swapper *swapper, uint32_t wor
     return blocks;
 }
 
-/* An upper bound for the blocks of a worker's requests, from the engine's own gauge. Each node
- * counts a history, so it counts several times if overlapping turns of its session come through
- * several nodes. */
+/* An upper bound for the blocks of a worker's `count` sequences, from the engine's reported KV
+ * usage. The nodes' own sum can be too high: if overlapping turns of a session come through several
+ * nodes, each node counts its history.
+ *
+ * If 5 running requests use 4,000 blocks, 6 sequences have at most 1.5 x 4,000 / 4 x 6 = 9,000. */
 static double most_running_blocks(const struct gv_swapper *swapper, uint32_t worker, double count)
 {
     struct gv_load_report report;
@@ -88,8 +96,8 @@ static double most_running_blocks(const struct gv_swapper *swapper, uint32_t wor
     }
     double used = (double)gv_load_belief(swapper->load, worker).memory_bytes *
                   report.usage_permille / 1000 / swapper->block_bytes;
-    /* One of the reported requests may have only begun its prefill, and those that wait in the
-     * engine may be larger. */
+    /* One of the running requests may have only begun its prefill, so it is not counted. The factor
+     * allows for larger requests in the engine's queue. */
     return used > 0 ? GV_NOISE_FACTOR * used / (report.running - 1) * count : (double)INFINITY;
 }
 
@@ -112,9 +120,9 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
     return set;
 }
 
-/* A slot spans a power of two of seconds, so that the ring covers the retention. If that width
- * changes between an exclusion and its undoing, the blocks are not found again, and stay excluded
- * for one retention at most. */
+/* A slot spans the smallest power of two of seconds with which the ring covers the retention: 1 s
+ * up to a retention of 15 s, and 4 s for 60 s. If that width changes between an exclusion and its
+ * undoing, the blocks are not found again, and stay excluded for one retention at most. */
 void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, uint32_t stamp,
                             int64_t blocks)
 {

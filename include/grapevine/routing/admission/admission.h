@@ -40,13 +40,21 @@
  * share (--swap-share) of the engines' time since the last one went. With this share an operator
  * trades throughput against waiting time:
  *
- *      wait = prefill time of all sessions in the queue / share
+ *      wait = prefill time of all sessions in the queue / (share x workers)
+ *
+ * So 30 sessions of 2 s each wait 100 s for two workers at a share of 0.3.
  *
  * Targets (pacing.c). Given a TTFT target, the queue solves that equation for the share. Where no
  * allowed share would do, the usual one applies.
  *
  * Order (queues.h). All nodes serve one queue for each key, by class, tenant, deadline and arrival.
  * partition.h says what they do when they cannot reach each other.
+ *
+ * Units. Memory is counted in blocks of the prompt's text (--block-bytes), prefill work in bytes,
+ * and prefill speed in bytes per ms. A stamp is a time in whole seconds. The examples in the
+ * sources use one engine, with 4 bytes to a token and 64 tokens to a block. Its limit is 320,000
+ * tokens (5,000 blocks), and it prefills 16,000 tokens a second. So it fills its cache in 20 s, its
+ * horizon is 10 s, and a history of 32,000 tokens (500 blocks) takes 2 s to prefill.
  *
  * All nodes compute nearly the same working sets and limits: they have the same tries, and each
  * sends a struct gv_swap_record with its loads. Pure: times are arguments. Any thread, unless
@@ -66,8 +74,10 @@ struct gv_load_table;
  * overlapping turns of the second each count its history. */
 #define GV_RUNNING_SESSION_SLOTS 64u
 
-/* gv_swap_state.overlap is a mean over about this many requests. Turns count as overlapping if more
- * than one of them did, since a node sees only the overlaps among its own requests. */
+/* A turn overlaps if it is sent while an earlier turn of its session still runs.
+ * gv_swap_state.overlap is the share of such turns among about this many requests. Clients count as
+ * overlapping from one in this many on, which is low because a node sees only the overlaps among
+ * its own requests. */
 #define GV_OVERLAP_TURNS 8.0
 
 /* Limit of models: Seconds between two turns in which a session counts as active for scaling.
@@ -120,8 +130,9 @@ struct gv_swap_state {
     _Atomic double mean_idle;     /* the blocks of the sessions that pause, likewise averaged */
     _Atomic double mean_pause_s;  /* weighted by those blocks */
     _Atomic double passing_share; /* gv_passing_share_of() */
-    /* A session that is idle for longer has probably ended; 0: unknown. And gv_tries_grain_s(). */
-    _Atomic uint32_t return_s, grain_s;
+    /* A session that is idle for longer has probably ended; 0: the horizon applies. */
+    _Atomic uint32_t learned_retention_s;
+    _Atomic uint32_t grain_s;  /* gv_tries_grain_s() */
     _Atomic double contention; /* gv_contention_of() */
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
@@ -183,7 +194,7 @@ double gv_passing_share_of(struct gv_load_table *load, uint32_t worker);
 double gv_overlap_of(struct gv_load_table *load, uint32_t worker);
 
 /** How much sessions compete for the worker's cache: its recent contested blocks as a multiple of
- * the limit. */
+ * the limit, from 0 to 2. Above 1, the worker thrashes, or would without admission. */
 double gv_contention_of(struct gv_load_table *load, uint32_t worker);
 
 /** The stamp until which nothing is queued for the worker's memory, because that has not reduced
