@@ -377,9 +377,9 @@ SWAPPING = [
            "a burst of new prompts is no eviction"),
     change("outcome/thrashing", OUTCOMES, "= lost_share > NEARLY_ALL", "= lost_share > 0", MISSING_OVERLOAD,
              "a small loss says nothing about the size"),
-    change("outcome/calm", OUTCOMES, "at->first_at > cell->outcomes.calm_at", "true", ONSET,
+    change("outcome/calm", OUTCOMES, "at->first_at > cell->outcomes.no_loss_at", "true", ONSET,
            "a loss says nothing about a prompt that was looked up before it"),
-    constant("outcome/doubtful", OUTCOMES, "DOUBTFUL_OUTCOMES", "1000u", UNSTREAMED, "counters show hits too"),
+    constant("outcome/doubtful", OUTCOMES, "HIT_MARGIN_OUTCOMES", "1000u", UNSTREAMED, "counters show hits too"),
 ]
 
 PEERS = ("--agents coding --contenders prefix_cost --routers 2 --look-ms 100 --host-tokens 1000000 --engines 8 "

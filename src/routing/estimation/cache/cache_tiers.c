@@ -11,6 +11,8 @@ const char *gv_tier_name(enum gv_tier tier)
     return names[tier];
 }
 
+/* For example, 128,000 bytes take 2,000 ms to compute at 64 bytes per ms. If loading them takes
+ * 500 ms, the cost is 0.25. */
 double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums, double prefill_bytes_per_ms)
 {
     GV_ASSERT(tier < GV_TIER_COUNT && prefill_bytes_per_ms > 0);

@@ -1,18 +1,20 @@
 /* engine_cache.c - see engine_cache.h. */
 #include "grapevine/routing/estimation/engine_cache.h"
 
-/* Evidence is weighed as -ln(likelihood). Any sample may be wrong, so one weighs at most
- * SAMPLE_WEIGHT_MAX (odds of 55 to 1). A conclusion needs CONCLUSIVE_WEIGHT, so at least three
- * samples. */
+/* Evidence is weighed as -ln(likelihood), so independent samples add up. Any sample may be wrong,
+ * so one weighs at most SAMPLE_WEIGHT_MAX (odds of e^4 = 55 to 1). A conclusion needs
+ * CONCLUSIVE_WEIGHT, so at least three samples. */
 #define SAMPLE_WEIGHT_MAX 4.0
 #define CONCLUSIVE_WEIGHT 12.0
-/* So many surprises show that the cache has shrunk, which voids the hits so far. */
+/* A surprise is a miss at a stack distance that hits have proven, and each hit cancels two. This
+ * many show that the cache has shrunk, so the hits so far are forgotten. */
 #define SHRUNK_SURPRISES 8u
-/* Sessions may fill this share of the estimated size. Where the size is unconfirmed, they probe it
- * in steps of PROBE_FACTOR: a step up from the hits, or half a step down from the misses. */
+/* Sessions may fill USABLE_SHARE of the estimated size. While that size is unconfirmed, they may
+ * fill PROBE_FACTOR times what hits have proven, to find out whether the cache is larger. */
 #define USABLE_SHARE 0.97
 #define PROBE_FACTOR 1.5
-/* A probe that fails is costly. Towards known misses, a whole step needs so many hits. */
+/* A probe that fails makes the engine thrash. So once misses have shown an upper bound, the probe
+ * grows with the number of hits, and reaches PROBE_FACTOR at this many. */
 #define PROBE_HITS 256.0
 /* An engine is assumed to hold at least 1 / SURE_PART of its capacity, if it reports one, even
  * before hits prove that. */
@@ -20,6 +22,8 @@
 /* The live blocks in the tries can raise a size from KV cache events by at most this factor. */
 #define LIVE_EXCESS_MAX 2
 
+/* The histogram's class of a stack distance: 4,096 blocks are in class 16 x 12 = 192, and each
+ * further class is 4 % larger. */
 static uint32_t class_of(double blocks)
 {
     return (uint32_t)fmin(GV_LEVELS * log2(fmax(blocks, 1)), GV_CACHE_CLASSES - 1);
@@ -104,7 +108,7 @@ static void release_run(struct gv_engine_cache *cache)
 
 /* If the cache was emptied since the last sample, as found by any node, that explains the run of
  * misses. Drop it, and forget how deep the hits reached. */
-static void note_flush(struct gv_engine_cache *cache, uint32_t emptied_at)
+static void reset_if_flushed(struct gv_engine_cache *cache, uint32_t emptied_at)
 {
     if (cache->emptied_at != emptied_at) {
         cache->emptied_at = emptied_at;
@@ -116,7 +120,7 @@ static void note_flush(struct gv_engine_cache *cache, uint32_t emptied_at)
 /* A hit after a run of misses, on an older prompt than one of theirs, rules out a flush. */
 void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit)
 {
-    note_flush(cache, hit->emptied_at);
+    reset_if_flushed(cache, hit->emptied_at);
     gv_engine_cache_add(cache, hit->distance, false);
     if (hit->distance > cache->deepest_hit) {
         cache->deepest_hit = hit->distance;
@@ -127,8 +131,8 @@ void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cac
     }
 }
 
-/* A prompt that was given after the first miss is lost for another reason, so it starts a new run.
- * Returns the length of the run. */
+/* Add a miss to the run, and return the run's length. A prompt that was given after the run's first
+ * miss cannot have been lost in the same flush, so it starts a new run. */
 static uint32_t add_to_run(struct gv_engine_cache *cache, const struct gv_cache_sample *miss)
 {
     if (miss->given_at > cache->missed_at || cache->run_count >= GV_CACHE_RUN_MAX) {
@@ -148,14 +152,16 @@ static uint32_t add_to_run(struct gv_engine_cache *cache, const struct gv_cache_
 uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
                                    const struct gv_cache_sample *miss)
 {
-    note_flush(cache, miss->emptied_at);
+    reset_if_flushed(cache, miss->emptied_at);
     uint64_t sure = miss->is_reported ? miss->capacity / SURE_PART : 0;
     if (miss->is_uncached && (miss->distance <= sure || miss->is_latest)) {
         cache->uncached_count++;
     }
-    /* `proven` is the distance up to which eviction cannot explain a miss, so that it suggests a
-     * flush. After one flush only hits count as proof. Otherwise a cache that is much smaller than
-     * reported would seem to be flushed again and again. */
+    /* `proven` is the stack distance up to which eviction cannot explain a miss, so that a miss
+     * suggests a flush. With an estimate of 6,000 blocks, it is the deepest hit, but at most 6,000
+     * / 1.5 = 4,000, and at least 6,000 / 8 = 750 if the engine reports its size. That minimum ends
+     * with the first flush. Otherwise a cache that is much smaller than reported would seem to be
+     * flushed again and again. */
     uint64_t deepest = cache->deepest_hit;
     double proven = fmin((double)deepest, (double)miss->capacity / GV_NOISE_FACTOR);
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
@@ -163,6 +169,8 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
         gv_engine_cache_add(cache, miss->distance, true);
         return 0;
     }
+    /* Each miss of the run weighs -ln(miss rate at these distances). So 3 misses prove a flush at
+     * an engine that never misses there, and 6 at one that misses 10 % (ln 10 = 2.3). */
     uint32_t count = add_to_run(cache, miss);
     double strays = sum_of(cache->misses, 0, class_of(proven) + 1);
     double all = strays + sum_of(cache->hits, 0, class_of(proven) + 1);
@@ -170,7 +178,8 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     if (count * weight < CONCLUSIVE_WEIGHT) {
         return 0;
     }
-    note_flush(cache, UINT32_MAX); /* a placeholder; the next sample brings the flush's stamp */
+    reset_if_flushed(cache,
+                     UINT32_MAX); /* a placeholder; the next sample brings the flush's stamp */
     return count;
 }
 
@@ -183,9 +192,10 @@ void gv_engine_cache_note_caching(struct gv_engine_cache *cache)
 
 /* ---- the size ---- */
 
-/* Halve the counts of a full class, and now and then of all. Rare distances keep a last sample.
- * While caching is off all counts are cleared, because those misses say nothing about the size. */
-static void age(struct gv_engine_cache *cache, bool is_off)
+/* Let old samples fade: halve a class when it has more than GV_ENOUGH_ANSWERS, and all classes
+ * after GV_HALF_LIFE_ANSWERS samples. Rounding keeps the last sample of a rare distance. While
+ * caching is off all counts are cleared, because those misses say nothing about the size. */
+static void age_histogram(struct gv_engine_cache *cache, bool is_off)
 {
     bool has_shrunk = cache->surprises >= SHRUNK_SURPRISES;
     bool is_due = cache->fresh_count >= GV_HALF_LIFE_ANSWERS;
@@ -204,9 +214,15 @@ static void age(struct gv_engine_cache *cache, bool is_off)
 }
 
 /* For each class, weigh the evidence against the cache ending there, and return the lowest weight.
- * A hit beyond the end weighs SAMPLE_WEIGHT_MAX. Misses before it are explained as random, with one
- * rate of at most 1/2 at all distances. They are taken to be rare, as if GV_ENOUGH_ANSWERS hits had
- * come before any sample. */
+ *
+ * A hit beyond the end contradicts it, and weighs SAMPLE_WEIGHT_MAX. A miss before the end must be
+ * a stray one. Stray misses have one rate at all distances, of at most 1/2. They are assumed to be
+ * rare, as if GV_ENOUGH_ANSWERS hits had come before any sample:
+ *
+ *      weight = -misses x ln(rate) - hits x ln(1 - rate) + hits beyond the end x SAMPLE_WEIGHT_MAX
+ *
+ * With 68 hits and 1 miss before the end, the rate is 1 / (68 + 32 + 1). With 2 hits beyond it, the
+ * weight is 4.6 + 1.0 + 8 = 13.6. */
 static double weigh_ends(const struct gv_engine_cache *cache, double weights[GV_CACHE_CLASSES])
 {
     double all_hits = sum_of(cache->hits, 0, UINT32_MAX);
@@ -214,18 +230,18 @@ static double weigh_ends(const struct gv_engine_cache *cache, double weights[GV_
     bool may_be_off = all_hits <= 0 && cache->uncached_count > 0;
     double hits = 0;
     double misses = 0;
-    double within = 0;
+    double stray_weight = 0;
     double lowest = INFINITY;
     for (uint32_t end = 0; end < GV_CACHE_CLASSES; end++) {
         double before = hits + misses;
         hits += cache->hits[end];
         misses += end > 0 && !may_be_off ? cache->misses[end - 1] : 0;
         if (misses > 0 && hits + misses > before) {
-            double found = hits + GV_ENOUGH_ANSWERS;
-            double share = misses / (fmax(found, misses) + misses);
-            within = -misses * log(share) - found * log(1 - share);
+            double assumed_hits = hits + GV_ENOUGH_ANSWERS;
+            double rate = misses / (fmax(assumed_hits, misses) + misses);
+            stray_weight = -misses * log(rate) - assumed_hits * log(1 - rate);
         }
-        weights[end] = within + (all_hits - hits) * SAMPLE_WEIGHT_MAX;
+        weights[end] = stray_weight + (all_hits - hits) * SAMPLE_WEIGHT_MAX;
         lowest = weights[end] < lowest ? weights[end] : lowest;
     }
     return lowest;
@@ -235,8 +251,9 @@ struct interval {
     uint32_t first, last;
 };
 
-/* The classes from the first to the last whose weight is at most `bound`, as one must be. */
-static struct interval interval_of(const double weights[GV_CACHE_CLASSES], double bound)
+/* The range from the first to the last class whose weight is at most `bound`. There must be such a
+ * class. */
+static struct interval classes_within(const double weights[GV_CACHE_CLASSES], double bound)
 {
     struct interval ends = {0, GV_CACHE_CLASSES - 1};
     while (weights[ends.first] > bound) {
@@ -250,7 +267,7 @@ static struct interval interval_of(const double weights[GV_CACHE_CLASSES], doubl
 
 /* The first class of `range` up to which the misses conclusively outnumber the hits, or its last.
  */
-static uint32_t find_misses(const struct gv_engine_cache *cache, struct interval range)
+static uint32_t find_start_of_misses(const struct gv_engine_cache *cache, struct interval range)
 {
     for (double excess = 0; range.first < range.last; range.first++) {
         excess += (double)cache->misses[range.first] - cache->hits[range.first];
@@ -261,22 +278,28 @@ static uint32_t find_misses(const struct gv_engine_cache *cache, struct interval
     return range.first;
 }
 
-/* Find the class in which the cache ends, by maximum likelihood, and store the bounds. Returns
- * `prior` unless the samples conclusively rule out all sizes near it. */
+/* Find the class in which the cache ends, by maximum likelihood, and store the bounds of its size.
+ * Returns `prior` unless the samples conclusively rule out all sizes near it.
+ *
+ * The `likely` classes have the lowest weight, and the `possible` ones less than CONCLUSIVE_WEIGHT
+ * more. The prior is confirmed if it is possible, and misses show that the cache is at most
+ * PROBE_FACTOR times as large. */
 static uint32_t find_end(struct gv_engine_cache *cache, uint32_t prior)
 {
     double weights[GV_CACHE_CLASSES];
     double lowest = weigh_ends(cache, weights);
-    struct interval likely = interval_of(weights, lowest);
-    struct interval possible = interval_of(weights, nextafter(lowest + CONCLUSIVE_WEIGHT, 0));
+    struct interval likely = classes_within(weights, lowest);
+    struct interval possible = classes_within(weights, nextafter(lowest + CONCLUSIVE_WEIGHT, 0));
     bool is_confirmed = possible.first <= prior && prior <= possible.last &&
                         blocks_at(likely.last) <= PROBE_FACTOR * blocks_at(prior);
-    uint32_t most = is_confirmed
-                        ? possible.last
-                        : find_misses(cache, (struct interval){likely.last, possible.last});
-    double earned =
+    uint32_t most =
+        is_confirmed ? possible.last
+                     : find_start_of_misses(cache, (struct interval){likely.last, possible.last});
+    /* If hits have proven 4,000 blocks, sessions may probe 6,000. If misses have also shown an
+     * upper bound, and there are 128 hits, they may probe 4,000 x 1.5^(128 / 256) = 4,900. */
+    double probe_exponent =
         possible.last < GV_CACHE_CLASSES - 1 ? sum_of(cache->hits, 0, UINT32_MAX) / PROBE_HITS : 1;
-    double step = pow(PROBE_FACTOR, fmin(earned, 1));
+    double step = pow(PROBE_FACTOR, fmin(probe_exponent, 1));
     cache->least_blocks = (uint64_t)blocks_at(possible.first);
     cache->most_blocks = possible.last < GV_CACHE_CLASSES - 1 ? (uint64_t)blocks_at(most) : 0;
     cache->probe_blocks = is_confirmed ? 0 : (uint64_t)(step * blocks_at(possible.first));
@@ -295,7 +318,7 @@ struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_
                                           bool is_reported)
 {
     uint32_t uncached_count = cache->uncached_count;
-    age(cache, uncached_count >= GV_ENOUGH_ANSWERS);
+    age_histogram(cache, uncached_count >= GV_ENOUGH_ANSWERS);
     if (uncached_count >= GV_ENOUGH_ANSWERS) {
         return (struct gv_cache_size){.off_weight = uncached_count};
     }
@@ -313,9 +336,12 @@ struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_
     return gv_cache_size_of((uint64_t)blocks, is_default ? 0 : (uint64_t)weight);
 }
 
-/* A cache that drops blocks is full. The watermark has evicted these from the tries, so the size
- * must not evict the rest, which may be more blocks: the last one of each prompt is only partly
- * filled. */
+/* A cache that has dropped blocks is full, so its size is what it holds. Until then, it has at
+ * least the size of the prior.
+ *
+ * The watermark has already removed the dropped blocks from the tries, so the size must not evict
+ * the `live` ones. These can be more than the engine's tokens suggest, because the last block of
+ * each prompt is only partly filled. So the size is raised to `live`, within LIVE_EXCESS_MAX. */
 struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
                                                 const struct gv_cache_events *events,
                                                 double blocks_per_token, uint64_t prior,
@@ -324,7 +350,8 @@ struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
     double tokens = (double)events->tokens[GV_TIER_DEVICE] + (double)events->tokens[GV_TIER_HOST] +
                     (double)events->tokens[GV_TIER_DISK];
     uint64_t held = (uint64_t)(tokens * blocks_per_token);
-    /* Also when it is not used, this lets old answers fade: events may end at any time. */
+    /* This is called even if its result is not used, so that old samples fade. They are needed
+     * again if the events stop. */
     struct gv_cache_size by_answers = gv_engine_cache_size(cache, held, true);
     if (events->is_backlogged) { /* only answers show which part of the cache others use */
         return gv_cache_size_of(gv_cache_size_blocks(by_answers, held), GV_CACHE_SURE);
@@ -356,6 +383,14 @@ bool gv_engine_cache_evicts(const struct gv_engine_cache *cache)
     return cache->most_blocks > 0;
 }
 
+/* The limit of a working set, in blocks. It is never above the upper bound that misses have shown.
+ * For an estimate of 5,000 blocks:
+ *
+ *      confirmed                                       0.97 x 5,000 = 4,850
+ *      unconfirmed, with a probe of 6,000              6,000 if `probes`, or else 4,850
+ *      unconfirmed, probe 4,000, upper bound 5,500     5,500 / sqrt(1.5) = 4,490
+ *
+ * The last case stays half a probing step below the misses. */
 uint64_t gv_engine_cache_usable(const struct gv_engine_cache *cache, uint64_t capacity, bool probes)
 {
     double most = (double)cache->most_blocks;

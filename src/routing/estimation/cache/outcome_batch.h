@@ -4,7 +4,7 @@
 
 #include "grapevine/routing/estimation/engine_cache.h"
 
-/* What follows from a hit or a miss of one request, in blocks. */
+/* What follows from a hit or a miss of one request. All amounts are blocks. */
 struct gv_cache_outcome {
     uint32_t blocks;                      /* that the engine could have reused */
     uint32_t shared;                      /* before those, which other prompts keep cached */
@@ -31,7 +31,7 @@ struct gv_outcomes {
     _Atomic uint64_t lookups; /* the counters when the batch began; 0: unknown */
     uint64_t computed_blocks; /* GV_TRAFFIC_COMPUTED of all nodes then */
     double surplus_blocks; /* that the engine had computed beyond those; negative while it lags */
-    uint32_t calm_at;      /* the last stamp at which the counters showed no loss */
+    uint32_t no_loss_at;   /* the last stamp at which the counters showed no loss */
 };
 
 #endif

@@ -4,9 +4,10 @@
 #include "routing/estimation/load_table.h"
 #include <stdlib.h>
 
-/* A false hit misleads the estimate more than a false miss. So hits are inferred only behind twice
- * the loss, and so many outcomes more. */
-#define DOUBTFUL_OUTCOMES 2u
+/* A false hit misleads the size estimate more than a false miss. So an open outcome counts as a hit
+ * only if the outcomes with longer stack distances cover twice the lost blocks, and this many
+ * further ones lie between. */
+#define HIT_MARGIN_OUTCOMES 2u
 
 static void count_traffic(struct cell *cell, const struct gv_cache_outcome *outcome, bool is_miss)
 {
@@ -50,8 +51,14 @@ static int longest_first(const void *a, const void *b)
     return (left < right) - (left > right);
 }
 
-/* The counters show that `lost_share` of the open blocks was lost; see gv_outcomes.surplus_blocks.
- */
+/* Decide the open outcomes, of whose blocks the counters show `lost_share` to be lost. An LRU cache
+ * loses the longest stack distances first, so the loss is assigned in that order. An outcome is a
+ * miss if the loss covers more than half of it. Of 4 outcomes with 200 blocks each and a
+ * `lost_share` of 0.5, the first 2 are misses. The others are too close to count as hits for the
+ * size.
+ *
+ * `surplus` is the blocks that the engine has computed beyond what all nodes expected. An outcome
+ * that was predicted to hit is a miss only if the surplus covers more than half of it too. */
 static void settle_batch(struct cell *cell, double lost_share, double surplus)
 {
     struct gv_cache_outcome *open = cell->outcomes.batch.open;
@@ -61,27 +68,36 @@ static void settle_batch(struct cell *cell, double lost_share, double surplus)
         lost += lost_share * open[i].blocks;
     }
     qsort(open, count, sizeof open[0], longest_first);
-    double deeper = 0;
-    uint32_t doubtful = 0;
+    double deeper_blocks = 0;
+    uint32_t margin_count = 0;
     for (const struct gv_cache_outcome *at = open; at < open + count; at++) {
         double half = at->blocks / 2.0;
-        bool is_miss = deeper + half < lost && (!at->is_predicted || half < surplus);
+        bool is_miss = deeper_blocks + half < lost && (!at->is_predicted || half < surplus);
         surplus -= is_miss && at->is_predicted ? at->blocks : 0;
         count_traffic(cell, at, is_miss);
-        /* If nearly all was lost, the engine thrashes. A smaller loss may have any cause. But more
-         * than nearly nothing confirms a size that sessions exceed. Otherwise the limit would probe
+        /* A miss counts for the size if nearly all was lost, since the engine then thrashes. A
+         * smaller loss may have any cause. But if the working set exceeds a size that no miss has
+         * confirmed yet, a loss of more than a quarter is enough. Otherwise the limit would probe
          * upward just when thrashing begins. */
-        bool confirms = at->is_beyond && !gv_engine_cache_evicts(&cell->cache);
-        bool thrashed = lost_share > NEARLY_ALL && at->first_at > cell->outcomes.calm_at;
-        if (is_miss && at->is_expected && (confirms ? lost_share > 1 - NEARLY_ALL : thrashed)) {
+        bool may_confirm_size = at->is_beyond && !gv_engine_cache_evicts(&cell->cache);
+        bool thrashed = lost_share > NEARLY_ALL && at->first_at > cell->outcomes.no_loss_at;
+        if (is_miss && at->is_expected &&
+            (may_confirm_size ? lost_share > 1 - NEARLY_ALL : thrashed)) {
             gv_engine_cache_add(&cell->cache, at->miss_distance, true);
-        } else if (deeper >= 2 * lost && ++doubtful > DOUBTFUL_OUTCOMES) {
+        } else if (deeper_blocks >= 2 * lost && ++margin_count > HIT_MARGIN_OUTCOMES) {
             gv_engine_cache_add(&cell->cache, at->hit_distance, false);
         }
-        deeper += at->blocks;
+        deeper_blocks += at->blocks;
     }
 }
 
+/* Compare the batch with the growth of the engine's counters. `lookups` has the queried tokens in
+ * its upper half, and the prefilled ones in its lower half.
+ *
+ *      lost share = (prefilled / queried x prompt blocks - new blocks) / open blocks
+ *
+ * The batch's prompts have 1,000 blocks, of which 100 are new and 800 open. If the engine has
+ * prefilled half of all queried tokens, (500 - 100) / 800 = 0.5 of the open blocks were lost. */
 static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uint64_t lookups,
                           uint32_t now)
 {
@@ -98,7 +114,7 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
         double share = fmin(prefilled / fmax(queried, 1), 1);
         double lost_share =
             (share * batch->prompt_blocks - batch->new_blocks) / fmax(batch->open_blocks, 1);
-        if (batch->count > 0 && batch->count <= DOUBTFUL_OUTCOMES && lost_share < 0.5) {
+        if (batch->count > 0 && batch->count <= HIT_MARGIN_OUTCOMES && lost_share < 0.5) {
             return; /* Only a larger batch can show a hit. */
         }
         surplus = outcomes->surplus_blocks - (double)(computed - outcomes->computed_blocks) +
@@ -106,10 +122,12 @@ static void read_counters(const struct gv_swapper *swapper, uint32_t worker, uin
                       swapper->block_bytes;
         settle_batch(cell, lost_share, surplus);
         if (surplus <= 0 || (queried > 0 && batch->count > 0 && lost_share <= 1 - NEARLY_ALL)) {
-            outcomes->calm_at = now;
+            outcomes->no_loss_at = now;
         }
     }
-    /* The engine lags by its queue at most. A surplus fades, but may belong to later responses. */
+    /* Carry the surplus over to the next batch. A positive one may belong to responses that are
+     * still to come, and is halved each time. A negative one is work that the engine has yet to do,
+     * which is at most its queue. */
     struct gv_load load = gv_load_get(swapper->load, worker);
     double queued = (double)(load.own_bytes + load.remote_bytes) / swapper->block_bytes;
     outcomes->surplus_blocks = fmax(fmin(surplus, surplus / 2), -queued);

@@ -6,9 +6,11 @@
 
 #define COST_BITS 8
 #define COST_ONE  ((1U << COST_BITS) - 1)
-/* One stray miss must not end the use of a store, but two in a row do. */
+/* A sample moves the cost by this share of their difference. One stray miss must not end the use of
+ * a store, but two in a row do: a cost of 0.1 rises to 0.4, and then to 0.6. */
 #define SAMPLE_GAIN (1.0 / 3)
-/* A row outlasts its members as long as their indexes do. Readings may be as far ahead. */
+/* The row of a store without members is kept for this long, as their worker indexes are. A reading
+ * from another node may be dated at most this far into the future. */
 #define KEPT_MS 600000u
 
 const char *gv_store_kind_name(enum gv_store_kind kind)

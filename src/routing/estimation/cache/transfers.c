@@ -1,9 +1,15 @@
 /*
  * transfers.c - see transfers.h.
  *
- * A sample is the TTFT, less what the request would have waited anyway, over the time to compute
- * the transferred part. It weighs less the more of it is such other waiting. A count of cached
- * tokens adds a lower bound: the share that has missed.
+ * The cost of a store is the time to load a prefix from it, as a fraction of the time to compute
+ * that prefix. One response gives the sample
+ *
+ *      cost = (TTFT - the request's own work - half of the prefill ahead) / time to compute
+ *      weight = 1 - (own work + prefill ahead) / time to compute
+ *
+ * with all times in ms. A prefix that would take 2,000 ms, with a TTFT of 700, own work of 100 and
+ * 400 ahead, costs (700 - 100 - 200) / 2,000 = 0.2, at a weight of 0.75. If the engine reports
+ * cached tokens, and more than half of the prefix has missed, the cost is the share that missed.
  */
 #include "routing/estimation/cache/transfers.h"
 
@@ -34,9 +40,10 @@ static bool may_have_waited(struct gv_load_table *load, const struct gv_reservat
             reservation->beside_kv_bytes + reservation->kv_bytes > estimate.memory_bytes);
 }
 
-static struct sample by_time(const struct gv_plan *plan, const struct gv_reservation *reservation,
-                             const struct gv_placement_answer *answer,
-                             struct gv_service_time service, double bytes)
+static struct sample sample_from_ttft(const struct gv_plan *plan,
+                                      const struct gv_reservation *reservation,
+                                      const struct gv_placement_answer *answer,
+                                      struct gv_service_time service, double bytes)
 {
     const struct gv_decision *decision = &reservation->decision;
     bool shows_ttft = plan->stream || plan->leg_count > 1;
@@ -79,26 +86,27 @@ void gv_transfers_learn(const struct gv_placement *placement, const struct gv_pl
     }
     struct sample sample = {.weight = 0};
     if (answer->is_timed && estimate.has_prefill_speed) {
-        sample = by_time(plan, reservation, answer, estimate.service, bytes);
+        sample = sample_from_ttft(plan, reservation, answer, estimate.service, bytes);
     }
     if (sample.cost > store.cost && may_have_waited(placement->load, reservation, estimate)) {
         sample.weight = 0;
     }
-    bool is_fair = is_loadable(plan, decision, engine); /* a bad sample is the store's fault */
+    bool may_raise_cost = is_loadable(plan, decision, engine);
     if (is_reported) {
         double cached = (double)plan->text_bytes * (double)answer->cached_tokens /
                         (double)answer->prompt_tokens;
         double missed = fmin(1 - (cached - (double)decision->held_bytes) / bytes, 1);
-        is_fair |= missed <= 0.5;
+        may_raise_cost |= missed <= 0.5;
         if (missed > 0.5) {
             sample = (struct sample){missed, 1};
         } else if (sample.weight <= 0 && !gv_store_works(store) &&
                    (!store.is_measured || sample.cost <= 0.5)) {
-            /* The hit shows sharing. It cannot clear a store that was slow if it was late too. */
+            /* The hit shows that the store is shared, so it gets the usual cost. A store that was
+             * measured as slow keeps its cost if this response was late too. */
             sample = (struct sample){GV_TIER_COST_USUAL * GV_TIER_DISK, 1};
         }
     }
-    if (sample.weight > 0 && (sample.cost < store.cost || is_fair)) {
+    if (sample.weight > 0 && (sample.cost < store.cost || may_raise_cost)) {
         gv_store_add_sample(placement->load, decision->worker, sample.cost, sample.weight,
                             reservation->wall_ms + answer->total_us / 1000);
     }
