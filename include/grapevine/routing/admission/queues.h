@@ -298,7 +298,7 @@ uint64_t gv_queues_expected_wait(struct gv_queues *queues, const char *key,
 
 /** Like gv_queues_expected_wait(), for a queue that requests leave when their wait is too long, so
  * that its oldest request is always young. Below one release a minute, each request ahead counts
- * with the time for which requests have lately waited in vain. */
+ * with the time for which requests have lately waited without a release. */
 uint64_t gv_queues_forecast(struct gv_queues *queues, const char *key,
                             const struct gv_queued *request, uint64_t wall_ms);
 

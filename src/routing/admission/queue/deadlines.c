@@ -4,9 +4,11 @@
 #include "routing/admission/queue/queue_internal.h"
 #include <math.h>
 
-/* A request is starved after this many times the mean wait of its flow. The order does not change
- * that mean, so it is the wait that all would have by arrival. The mean is too low while a queue
- * forms, so the request's target or GV_QUEUE_PERIOD_MS must have passed as well. */
+/* A request is starved after this many times the mean wait of its flow. Reordering does not change
+ * that mean, so it is the wait that all would have in the order of arrival. The mean is too low
+ * while a queue forms, so the request's target, or GV_QUEUE_PERIOD_MS if that is shorter, must have
+ * passed as well. With a mean of 10 s, a request is starved after 30 s if that is its target, and
+ * after 60 s if it has none. */
 #define STARVED_WAITS 2.0
 
 static struct gv_queued *request_at(struct gv_list *link)

@@ -7,8 +7,9 @@
  * because a request that has waited far longer than the others goes before all. A deadline that is
  * further away than such a wait does not count yet: the order of arrival will meet it.
  *
- * While sessions take turns, late requests keep their place. Most turns are on time then without
- * waiting, and a session that overtook the late ones would only undo its own suspension.
+ * While sessions rotate, late requests keep their place. Most turns then belong to members, which
+ * are on time without waiting. A session that has just been suspended would overtake the late
+ * requests and return at once, so the suspension would free no memory.
  *
  * Private to routing. The caller holds the lock of the queues.
  */

@@ -9,7 +9,8 @@
 #include <string.h>
 
 #define HOUR_MS 3600000.0
-/* A queue is in debt while its `due_ms` is in the future. Requests that found room add debt only up
+/* A queue's credit is the time since its `due_ms`, and each release moves that forward by its cost.
+ * While `due_ms` is in the future, the queue is in debt. Requests that found room add debt only up
  * to this share of the longest wait. */
 #define DEBT_SHARE       0.25
 #define DUE_AHEAD_MAX_MS 600000u /* the largest debt; more can only come from a wrong clock */
@@ -176,8 +177,12 @@ static uint32_t releases_per_hour(const struct gv_fair_queue *queue)
     return (uint32_t)fmin(round(queue->release_count * HOUR_MS / span_ms), UINT32_MAX);
 }
 
-/* Notices have the number of waiting requests, but not their arrival times. So the requests of the
- * same class are assumed to have arrived at even intervals since the oldest one. */
+/* The expected wait is (requests ahead + 1) / rate of releases. Notices have the number of waiting
+ * requests, but not their arrival times, so those of the same class are assumed to have arrived at
+ * even intervals since the oldest one.
+ *
+ * If 20 wait, the oldest for 40 s, a request that has waited 10 s has 20 x (1 - 10 / 40) = 15
+ * ahead. At 1,800 releases an hour, it expects 16 x 2 = 32 s. */
 struct gv_wait_estimate gv_fair_queue_estimate_wait(const struct gv_fair_queue *queue,
                                                     enum gv_priority priority, uint64_t since_ms,
                                                     uint64_t wall_ms)
@@ -194,8 +199,11 @@ struct gv_wait_estimate gv_fair_queue_estimate_wait(const struct gv_fair_queue *
     for (uint32_t i = 0; i < (uint32_t)priority; i++) {
         ahead += view.all[i];
     }
-    /* A forecast assumes no longer gap between releases than the time that has been observed. That
-     * time decays while all requests leave at once, until one waits again and renews the rate. */
+    /* A short observation cannot show a long gap between releases. So a forecast counts each
+     * request ahead with at most the time for which requests have lately waited
+     * (`release_span_ms`). That time decays while nobody waits, as when all requests go to a
+     * fallback at once. The forecast then falls, until a request waits again and the rate is
+     * measured anew. */
     uint64_t observed_ms = (uint64_t)(fmax(ahead, 1) * queue->release_span_ms);
     if (per_hour < HOUR_MS / GV_QUEUE_PERIOD_MS) {
         return (struct gv_wait_estimate){view.longest_ms, later(view.longest_ms, observed_ms)};
@@ -220,9 +228,11 @@ uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_m
 }
 
 /* Take the cost of a released request from the queue's credit. A request that found room pays too,
- * so that no session is swapped in by force while the queue moves fast enough by itself. Debt
- * carries that over the gaps when room comes in bursts, as memory does and prefill time does not.
- */
+ * so that no session is swapped in by force while the queue moves fast enough by itself.
+ *
+ * Memory becomes free in bursts, so such requests may run up a debt, which prevents swaps in the
+ * gap after a burst. Prefill time becomes free evenly, and gets no debt. With 1 s of credit, a cost
+ * of 4 s would leave a debt of 3 s. If the longest wait is 8 s, that is cut to 0.25 x 8 = 2 s. */
 static void spend_credit(struct gv_fair_queue *queue, const struct gv_hold *hold, uint64_t wall_ms)
 {
     uint64_t debt_ms = queue->reason != GV_HOLD_PREFILL ? debt_limit_ms(queue, wall_ms) : 0;

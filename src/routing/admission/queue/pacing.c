@@ -7,11 +7,13 @@
 /* The pace aims at this share of the allowed wait, and a request that has used this share of its
  * target may borrow credit. The rest is a margin for errors. */
 #define PLANNED_SHARE 0.95
-/* A session that is swapped in waits for its own prefill, and about one more. The measured time is
- * not used for the pace, since a backlog in the engines would raise it, and thus the backlog. */
+/* A session that is swapped in waits for its own prefill, and about one more. The pace does not use
+ * the measured time instead, because that would feed back: a backlog in the engines would raise the
+ * pace, which would raise the backlog. */
 #define LEAD_PREFILLS 2.0
-/* Saturated engines have uneven backlogs. If the mean one decided what is attainable, a fleet could
- * thrash for a target that half of its requests miss. */
+/* Saturated engines have uneven backlogs, so a target must be attainable with this many times the
+ * mean time from release to first token. Otherwise a fleet could thrash for a target that half of
+ * its requests miss. */
 #define LEAD_TAIL_FACTOR 1.5
 /* A target that was given up is pursued again when it exceeds the lowest TTFT by this factor. The
  * load varies by less, and each futile attempt costs throughput. */
@@ -19,8 +21,8 @@
 /* The lowest TTFT is averaged over this share of the target. */
 #define AVERAGING_SHARE 0.25
 
-/* An outlook without a target of the operator is never the hardest. */
-static double hardness(struct gv_target_outlook outlook)
+/* The attainable TTFT as a multiple of the operator's target; -1: there is no such target. */
+static double attainable_ratio(struct gv_target_outlook outlook)
 {
     return outlook.target_ms > 0 ? (double)outlook.attainable_ms / outlook.target_ms : -1;
 }
@@ -29,7 +31,7 @@ void gv_pacing_merge(struct gv_pacing *sum, struct gv_pacing other)
 {
     sum->pace.share = fmax(sum->pace.share, other.pace.share);
     sum->pace.covers_all = sum->pace.covers_all && other.pace.covers_all;
-    if (hardness(other.outlook) > hardness(sum->outlook)) {
+    if (attainable_ratio(other.outlook) > attainable_ratio(sum->outlook)) {
         sum->outlook = other.outlook;
     }
 }
@@ -47,7 +49,11 @@ static void sum_weights(const struct gv_flows *flows, double weights[GV_PRIORITY
 }
 
 /* Decide whether the flow's target can be met, if requests wait for at least `wait_ms`. Returns the
- * lowest target for which the answer would be yes. */
+ * lowest target in ms for which the answer would be yes.
+ *
+ * With 30 s of prefill ahead at a share of 0.9, a mean prefill of 2 s and a mean lead of 3 s, the
+ * lowest TTFT is 33.3 + max(2 x 2, 1.5 x 3) = 37.8 s. A target of 30 s is then given up, until the
+ * lowest TTFT has fallen to 30 / 1.5 = 20 s. */
 static double judge_target(struct gv_queue_flow *flow, uint32_t target_ms, double wait_ms)
 {
     const struct gv_fair_queue *queue = flow->queue;
@@ -61,31 +67,34 @@ static double judge_target(struct gv_queue_flow *flow, uint32_t target_ms, doubl
     return attainable_ms;
 }
 
-/* The flow gets its weight's part of the releases, of the `weights` that it competes with. It is
- * paced for the operator's target, or else for that of its most pressing client. */
+/* The flow gets its weight's part of the releases, so a weight of 1 among `weights` of 4 makes its
+ * own prefill take four times as long. It is paced for the operator's target, or else for that of
+ * the client with the earliest deadline. */
 static struct gv_pacing plan_flow(struct gv_queue_flow *flow, double weights, uint64_t wall_ms)
 {
     const struct gv_quote *quote = &flow->queue->quote;
     const struct gv_queued *earliest = gv_deadlines_earliest(flow, wall_ms);
     /* After a reload, the newest request has the current target. */
-    uint32_t set_ms = GV_CONTAINER(flow->requests.prev, struct gv_queued, link)->sender.target_ms;
-    uint32_t target_ms = set_ms == 0 && earliest != NULL ? earliest->sender.asked_ms : set_ms;
+    uint32_t operator_ms =
+        GV_CONTAINER(flow->requests.prev, struct gv_queued, link)->sender.target_ms;
+    uint32_t target_ms =
+        operator_ms == 0 && earliest != NULL ? earliest->sender.asked_ms : operator_ms;
     struct gv_pacing pacing = {.pace.share = 0};
     if (target_ms == 0 || quote->bytes_per_ms <= 0) {
         return pacing;
     }
     double ahead_ms =
         (double)(flow->bytes + flow->remote_bytes) / quote->bytes_per_ms * weights / flow->weight;
-    double most_share = set_ms > 0 ? quote->target_share : quote->asked_share;
+    double most_share = operator_ms > 0 ? quote->target_share : quote->asked_share;
     double prefill_ms = flow->queue->mean_prefill_ms;
     double attainable_ms = judge_target(
         flow, target_ms,
         quote->is_rotating ? ahead_ms / most_share : gv_deadlines_usual_wait(flow, wall_ms));
     pacing.outlook = (struct gv_target_outlook){
-        set_ms, (uint32_t)fmin(ceil(attainable_ms), UINT32_MAX), (uint32_t)prefill_ms};
+        operator_ms, (uint32_t)fmin(ceil(attainable_ms), UINT32_MAX), (uint32_t)prefill_ms};
     if (quote->is_rotating && !flow->is_unattainable) {
         double wait_ms = fmax(PLANNED_SHARE * (target_ms - LEAD_PREFILLS * prefill_ms), 1);
-        pacing.pace = (struct gv_pace){fmin(ahead_ms / wait_ms, most_share), set_ms > 0};
+        pacing.pace = (struct gv_pace){fmin(ahead_ms / wait_ms, most_share), operator_ms > 0};
     }
     return pacing;
 }

@@ -6,8 +6,12 @@
  *
  *      share = prefill time ahead / (target - time from a release to the first token)
  *
- * and the queue takes the largest of these. A flow that needs more than it may have asks for
- * nothing: faster turns would cost throughput and still be late.
+ * and the queue takes the largest of these. For example, 30 sessions of 2 s each wait for two
+ * workers, so 30 s of prefill are ahead. With a target of 60 s, 4 s from a release to the first
+ * token and a margin of 5 %, the share is 30 / (0.95 x 56) = 0.56.
+ *
+ * A flow that needs more than the largest allowed share asks for none: faster swaps would cost
+ * throughput, and its requests would still be late.
  *
  * Private to routing. The caller holds the lock of the queues.
  */

@@ -148,9 +148,10 @@ void gv_queues_drain(struct gv_queues *queues, uint64_t wall_ms, uint64_t span_m
 
 /* ---- a request ---- */
 
-/* Must the first request of a draining node go now, so that the last one goes in time? */
-static bool is_overdue(const struct gv_queues *queues, const struct gv_fair_queue *queue,
-                       uint64_t wall_ms)
+/* Must the first request of a draining node go now, so that the last one goes in time? The
+ * remaining time is divided evenly: with 9 requests and 20 s left, one goes every 2 s. */
+static bool must_go_for_drain(const struct gv_queues *queues, const struct gv_fair_queue *queue,
+                              uint64_t wall_ms)
 {
     uint64_t count = 0;
     for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
@@ -194,7 +195,7 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
     bool is_waiting = gv_queued_is_waiting(request);
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
-        bool must_go = queue->first == request && is_overdue(queues, queue, wall_ms);
+        bool must_go = queue->first == request && must_go_for_drain(queues, queue, wall_ms);
         bool is_first = must_go || (queue->first == request && queue->ahead == NULL);
         status.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
         status.first_reason = gv_fair_queue_reason(queue);
