@@ -173,9 +173,10 @@ static void add_load(struct sample *sample, const struct gv_demand_sources *sour
     /* At a prefill worker, prompts always wait for other prompts. SGLang states thousands of slots
      * by default, which is no size to scale by. */
     struct gv_batch_limit limit = gv_worker_total_batch_limit(sources->load, worker);
-    bool holds = limit.is_firm ||
-                 (limit.source == GV_SOURCE_ENGINE && limit.requests < GV_DEMAND_USUAL_SLOTS);
-    slots = holds && worker->pool != GV_POOL_PREFILL ? limit.requests : GV_LOAD_SLOTS_UNKNOWN;
+    bool is_real_limit = limit.is_firm || (limit.source == GV_SOURCE_ENGINE &&
+                                           limit.requests < GV_DEMAND_USUAL_SLOTS);
+    slots =
+        is_real_limit && worker->pool != GV_POOL_PREFILL ? limit.requests : GV_LOAD_SLOTS_UNKNOWN;
     add_slots(sample, worker, slots, report.running);
     add_limit(&sample->memory_bytes, (double)memory_bytes);
     add_limit(&sample->prefill_speed, speed.prefill_bytes_per_ms * ranks);
@@ -193,7 +194,8 @@ static void add_load(struct sample *sample, const struct gv_demand_sources *sour
         sample->usage += share * usage_permille / 1000;
     }
     /* Estimate whether the worker is prefilling now, from 0 to 1. Averaged over the samples, that
-     * is the share of its time that it spends on prefill. */
+     * is the share of its time that it spends on prefill. A backlog of 120 ms at a TPOT of 20 ms
+     * gives 120 / (120 + 2 x 20) = 0.75. */
     double work_ms = (double)backlog_bytes / speed.prefill_bytes_per_ms;
     double prefilling = 0;
     if (work_ms > 0) {
@@ -201,6 +203,9 @@ static void add_load(struct sample *sample, const struct gv_demand_sources *sour
                      fmin(requests / ranks, 1);
     }
     sample->prefilling += share * prefilling;
+    /* Crowding is the share of the time in which requests delay each other: all of the prefill, and
+     * the part of a decode step that is due to the rest of the batch. If the worker prefills 0.2 of
+     * the time, and the batch adds 20 ms to a step of 20 ms, it is 0.2 + 0.8 x 0.5 = 0.6. */
     if (worker->pool != GV_POOL_PREFILL && requests > 0) {
         double others_ms = speed.crowd_ms * fmax(fmin(requests, slots) / ranks - 1, 0);
         double decoding = others_ms > 0 ? others_ms / (others_ms + speed.token_ms) : 0;
@@ -367,9 +372,9 @@ static double count_diverted(const struct gv_demand_sources *sources, const stru
     return count_queue(sources, diverted, &reason);
 }
 
-/* Add the demand that has left to the sample. A fallback may have other clients too, so its prompts
- * count by the model's share of its requests. They would be in the working set if sessions return,
- * and otherwise each would need its prefill. */
+/* Add the demand that has overflowed to fallbacks. A fallback may have other clients too, so its
+ * prompts count by the model's share of its requests. They would be in the working set if sessions
+ * return, and otherwise each would need its prefill. */
 static void add_diverted(struct row *row, const struct gv_demand_sources *sources,
                          const struct gv_demand_options *options, double span_ms)
 {
@@ -401,7 +406,7 @@ static void add_diverted(struct row *row, const struct gv_demand_sources *source
 }
 
 /* Each part is averaged before the largest is taken: the mean of maxima would grow with noise. */
-static void average(struct row *row, uint64_t number)
+static void average_window(struct row *row, uint64_t number)
 {
     struct gv_need *need = &row->need;
     struct bucket sum = {.ms = 0};
@@ -425,9 +430,13 @@ static void average(struct row *row, uint64_t number)
     need->engines = (uint32_t)fmin(ceil(need->parts[need->deciding]), UINT32_MAX);
 }
 
-/* Find what the ready engines carry. A cache in host memory keeps the sessions that pause, so it
- * helps only if the requests that run at a time fit into the engines. */
-static void rate_fleet(struct row *row, const struct gv_demand_options *options)
+/* Find how many sessions the ready engines carry without a queue. If 100 sessions need 5 engines at
+ * a utilisation of 0.8, they fill 4. So 2 ready engines carry 50, less the room for growth: 0.9 x
+ * 50 = 45.
+ *
+ * A cache in host memory keeps the sessions that pause, so it helps only if the requests that run
+ * at a time fit into the engines. */
+static void find_fleet_capacity(struct row *row, const struct gv_demand_options *options)
 {
     struct gv_need *need = &row->need;
     const struct sample *sample = &row->sample;
@@ -448,7 +457,7 @@ static void rate_fleet(struct row *row, const struct gv_demand_options *options)
 }
 
 /* Returns the engines that would meet the TTFT target, and notes that in row->need. */
-static double rate_target(struct row *row, const struct gv_demand_sources *sources)
+static double engines_for_target(struct row *row, const struct gv_demand_sources *sources)
 {
     struct gv_queue_view view = {.reason = GV_HOLD_NONE};
     if (sources->queues != NULL) {
@@ -471,7 +480,7 @@ static void update_need(struct row *row, const struct gv_demand_sources *sources
     gv_demand_learn_habits(&row->habits, &row->sample, span_ms);
     add_diverted(row, sources, options, span_ms);
     gv_demand_find_parts(&row->sample, &row->habits, options, parts);
-    parts[GV_DEMAND_TTFT] = rate_target(row, sources);
+    parts[GV_DEMAND_TTFT] = engines_for_target(row, sources);
     uint64_t number = sources->wall_ms / (options->window_ms / BUCKETS + 1);
     struct bucket *bucket = &row->buckets[number % BUCKETS];
     if (bucket->number != number) {
@@ -483,11 +492,11 @@ static void update_need(struct row *row, const struct gv_demand_sources *sources
     for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
         bucket->engine_ms[i] += parts[i] * span_ms;
     }
-    average(row, number);
+    average_window(row, number);
     row->need.engine_seconds += row->need.parts[row->need.deciding] * span_ms / 1000;
     row->need.ready_engines = row->sample.ready_engines;
     row->need.waiting = (uint32_t)fmin(waiting + row->sample.engine_waiting, UINT32_MAX);
-    rate_fleet(row, options);
+    find_fleet_capacity(row, options);
 }
 
 void gv_demand_sample(struct gv_demand *demand, const struct gv_demand_sources *sources,

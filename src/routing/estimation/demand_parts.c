@@ -40,17 +40,19 @@ static double sessions_per_request(const struct habits *habits)
     return habits->mean_requests > 0 ? fmax(habits->mean_sessions / habits->mean_requests, 1) : 1;
 }
 
-/* The share of its time in which a session would have a request running if nothing waited. */
-static double duty_of(const struct habits *habits)
+/* The share of its time in which a session would have a request running if nothing waited. With 10
+ * requests in flight, of which 2 wait in engines, and 2 sessions for each, 8 sessions run and 10
+ * pause: 8 / 18 = 0.44. */
+static double duty_cycle(const struct habits *habits)
 {
     double running = habits->requests - habits->engine_waiting;
     double pausing = habits->requests * (sessions_per_request(habits) - 1);
     return running > 0 ? running / (running + pausing) : 1;
 }
 
-/* The share of the working set that falls to one session. That is less than its history if prompts
- * share a prefix, and more if sessions end, since nothing tells an ended session from a pausing one
- * before the horizon. */
+/* The bytes of the working set that fall to one session. That is less than its history if prompts
+ * share a prefix. It is more if sessions end, since an ended session looks like a paused one until
+ * the horizon has passed. */
 static double session_bytes(const struct habits *habits)
 {
     if (habits->requests <= 0) {
@@ -77,6 +79,9 @@ static struct limit all_slots(const struct sample *sample)
  * oscillate. Let W be sample->crowding, converted to engines. Then N engines have 1 / (1 - W / N)
  * times as many in flight as if each ran alone. Solving for N gives W plus the engines that the
  * requests would fill if each ran alone.
+ *
+ * If the requests fill 4 engines, a quarter of them are in flight only because of that delay, and W
+ * is 1.5, the result is 1.5 + 3 = 4.5 engines.
  */
 static double with_crowding(const struct sample *sample, double engines, double per_engine)
 {
@@ -94,11 +99,11 @@ void gv_demand_find_parts(const struct sample *sample, const struct habits *habi
                           double parts[GV_DEMAND_PART_COUNT])
 {
     double per_engine = sample->engines > 0 ? (double)sample->workers / sample->engines : 1;
-    double duty = duty_of(habits);
+    double duty = duty_cycle(habits);
     double requests = sample->requests - sample->engine_waiting +
                       (sample->engine_waiting + sample->waiting) * duty;
     double request_bytes = habits->requests > 0 ? habits->kv_bytes / habits->requests : 0;
-    /* Sessions that take turns would need no prefill if they had room. */
+    /* Under contention, the queued sessions would need no prefill if they had room. */
     double waiting_bytes =
         sample->contention > sample->workers ? 0 : sample->waiting * request_bytes;
     double by_slots = sample->slots.count > 0        ? workers_for(requests, all_slots(sample))
@@ -135,21 +140,27 @@ void gv_demand_find_parts(const struct sample *sample, const struct habits *habi
     }
 }
 
-/* A wait falls in proportion to the engines that serve the queue. Where sessions take turns, each
- * further engine also takes its part of them out of the queue. Otherwise a long backlog could ask
- * for any number, so that ends where the engines would hold all requests. */
+/* The queue time must shrink by `ratio`: the target over the attainable TTFT, both without the time
+ * that a request spends in the engine.
+ *
+ * The queue time falls in proportion to the engines that serve the queue, so a ratio of 0.5 needs
+ * twice the engines. But no more are needed than would run all waiting requests at once.
+ *
+ * Where sessions rotate, each further engine also takes its part of them out of the queue. With 20
+ * active and 30 waiting sessions, the same ratio needs only 50 / (20 + 0.5 x 30) = 1.43 times the
+ * engines. */
 double gv_demand_engines_for_target(const struct sample *sample, struct gv_target_outlook outlook)
 {
     if (outlook.target_ms <= outlook.prefill_ms) {
         return 0;
     }
-    bool take_turns = sample->contention > sample->workers;
-    double fixed_ms = (take_turns ? SWAP_PREFILLS : 1) * outlook.prefill_ms;
+    bool is_rotating = sample->contention > sample->workers;
+    double fixed_ms = (is_rotating ? SWAP_PREFILLS : 1) * outlook.prefill_ms;
     double ratio =
         fmax(outlook.target_ms - fixed_ms, 1) / fmax(outlook.attainable_ms - fixed_ms, 1);
     double running = fmax(sample->requests, fmax(sample->workers, 1));
     double active = fmax(sample->mean_sessions, running);
-    double factor = take_turns ? (active + sample->waiting) / (active + ratio * sample->waiting)
-                               : fmin(1 / ratio, 1 + sample->waiting / running);
+    double factor = is_rotating ? (active + sample->waiting) / (active + ratio * sample->waiting)
+                                : fmin(1 / ratio, 1 + sample->waiting / running);
     return sample->ready_engines * factor;
 }

@@ -133,6 +133,7 @@ static struct entry *find_or_add(struct models *models, uint32_t model)
     return entry;
 }
 
+/* A model with a higher claim keeps its slot longer; 0: it is not loaded. */
 static uint64_t claim_of(const struct entry *entry)
 {
     return entry->requests > 0 ? UINT64_MAX : entry->used_at_ms;
@@ -189,8 +190,9 @@ void gv_residency_set_up(struct gv_load_table *table, uint32_t worker,
     }
 }
 
-/* Forget the models that a complete report lacks, and return the slots that it shows. They are all
- * taken if a model is gone that was used since the report before, which is too soon to expire. */
+/* Forget the models that a complete report lacks, and return the number of slots that it shows; 0:
+ * unknown. If a model is gone although it was used since the previous report, it cannot have
+ * expired. So it was evicted, and the engine has as many slots as the report has models. */
 static uint32_t drop_unloaded(struct models *models, const struct gv_residency_report *report)
 {
     uint32_t slots = models->report.slots;
