@@ -2,9 +2,17 @@
  * harness.h - the harness of the integration tests: a client, engines, and a router between them.
  *
  * A case runs the router as real processes in `world`, or, if it has to reach into the proxy,
- * inside the test program in `rig`. Everything else serves both; tests/README.md lists the parts.
- * Cases run one after another, and each ends what it has started with gv_world_end() or
- * gv_rig_stop().
+ * inside the test program in `rig`. Cases run one after another, and each ends what it has started
+ * with gv_world_end() or gv_rig_stop(). The parts are in these headers:
+ *
+ *     world.h              real routers, for whatever flags, the API, logs and metrics can show;
+ *                          and mockworker, an engine with realistic timing and a prefix cache
+ *     rig.h                a proxy whose registry, queues or memory a case reads or sets
+ *     engine.h, answers.h  a scripted engine: fixed responses, streams that fail at a chosen byte
+ *     fake.h, replies.h    responses that no engine gives, such as broken HTTP
+ *     talk.h, h2_talk.h    clients that send exact bytes; replies need not be freed
+ *     hosts.h, lan.h       hosts in network namespaces, for cut links, DNS and wrong clocks
+ *     test_mesh.h          mesh nodes without a proxy, whose state a case reads
  */
 #ifndef GV_TESTS_SUPPORT_HARNESS_H
 #define GV_TESTS_SUPPORT_HARNESS_H

@@ -2,11 +2,11 @@
  * test_bad_requests.c - invalid requests on a real connection: the status of the answer, that the
  * connection is closed, and that no worker gets anything.
  *
- * The rows follow the list in tests/README.md. Every row is sent completely, followed by a valid
- * request on the same connection. A refusal must be the last answer there; after a row that is
- * accepted, the next answer must be that of the valid request. unit/http/parser_bad shows that a
- * row has the same result however it is divided, and e2e/framing that real servers behind the
- * router read it in the same way.
+ * Every row is sent completely, followed by a valid request on the same connection. A refusal must
+ * be the last answer there; after a row that is accepted, the next answer must be that of the valid
+ * request. unit/http/parser_bad shows that a row has the same result however it is divided, and
+ * e2e/framing that real servers behind the router read it in the same way. A missing case is a row
+ * to add there too.
  */
 #include "support/harness.h"
 

@@ -1,3 +1,4 @@
+/* The circuit breaker of a worker: when it opens, and how a trial request closes it again. */
 #include "grapevine/routing/health/breaker.h"
 #include "support/suite.h"
 

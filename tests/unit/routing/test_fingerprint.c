@@ -1,3 +1,4 @@
+/* The fingerprints of a prompt: what they depend on, and that their values never change. */
 #include "grapevine/routing/fingerprint.h"
 #include "support/suite.h"
 

@@ -1,3 +1,4 @@
+/* The registry of workers: their indexes, their models, and views that never change. */
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/estimation/load.h"
 #include "grapevine/routing/workers/former_views.h"

@@ -1,3 +1,4 @@
+/* The retry budget, which limits retries to a share of the requests. */
 #include "grapevine/routing/health/retry_budget.h"
 #include "support/suite.h"
 

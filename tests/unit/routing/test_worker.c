@@ -1,3 +1,4 @@
+/* The settings and models of a worker, the key "pool::model", and stamps. */
 #include "grapevine/routing/policy/decision.h"
 #include "grapevine/routing/trie_set/operation.h"
 #include "grapevine/routing/workers/worker.h"
