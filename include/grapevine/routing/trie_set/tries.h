@@ -2,9 +2,10 @@
  * tries.h - all tries of a node: one per key "pool::model". A trie records which worker was given
  * which prompts.
  *
- * This is the only mutable state that the data loops share. Any thread may call any function.
- * gv_tries_match() never waits for a writer. All tries together stay within one byte budget at
- * every moment.
+ * The data loops and the mesh thread share the tries; docs/internals/design.md lists the other
+ * shared state. Any thread may call any function, unless its comment says otherwise. Each trie has
+ * its own lock, and gv_tries_match() never waits for a writer. All tries together stay within one
+ * byte budget at every moment.
  *
  * Built on trie.h (one key), watermark.h (eviction) and operation.h (changes).
  */
