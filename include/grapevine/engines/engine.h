@@ -2,7 +2,9 @@
  * engine.h - the kinds of engines: what each is asked, how its answers read, what it accepts.
  *
  * Each kind has one file, kinds/<name>.c, that defines its row gv_engine_<name>, and one line in
- * GV_ENGINE_LIST. No other file knows anything about a kind. To add one, write both.
+ * GV_ENGINE_LIST. To add one, write both. A few files elsewhere also single out a kind by its name:
+ * engine_metrics_api.c and rl_api.c in admin/api/, admin/doctor/generation.c, and the formats in
+ * api/formats/ that have an `alternate_engine`. The PD protocols are named after kinds, too.
  *
  * The kind of a worker comes from its registration, or else from its engine: from `owned_by` in
  * /v1/models, from its answers to the questions for an unknown kind (engine.c), or from the names
