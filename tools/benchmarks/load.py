@@ -53,7 +53,8 @@ def h100(
     logs: Path | None = None,
 ) -> None:
     """--contenders also takes smg, vllm-router, a release such as 0.6.0, a folder of binaries, and mixtures such as
-    dp-aware@0.6.0. --loads also takes those for data-parallel ranks in lib/load/suites/h100.py.
+    dp-aware@0.6.0. --loads takes all of lib/load/suites/h100.py. With -reported after a load's name, its engines
+    report cached tokens, and with -late, prompts reach them up to 5 s late.
     --runs repeats each point with the next seeds, --at-once loads run side by side, and --flags go to grapevine.
     --keep saves the points in a folder, such as tools/benchmarks/results, from which the same command resumes.
     --again first drops the named points there, and --report measures nothing. --logs keeps the routers' logs."""

@@ -21,6 +21,7 @@ import load
 from launcher.process import Processes, wait_for
 from lib.load import contenders, runner, schedule
 from lib.load.contenders import Contender
+from lib.load.estimates import LowSize
 from lib.load.figures import Figures
 from lib.load.fleets.engines import Engines
 from lib.load.fleets.simulated_gpus import SimulatedGpus
@@ -210,6 +211,24 @@ class Commands(unittest.TestCase):
             run.assert_called_once_with(
                 ["tools/h100", *flags, "--install-only", "moe", "moe"], check=True, stdout=sys.stderr
             )
+
+    def test_engines_that_report_cached_tokens_get_their_flag_and_records_of_their_own(self) -> None:
+        plain, reporting = (SUITE.loads[name] for name in ("moe-60", "moe-60-reported"))
+        self.assertNotEqual(plain.point(CONTENDERS[0], 1), reporting.point(CONTENDERS[0], 1))
+        with mock.patch("subprocess.run") as run:
+            reporting.fleet.prepare(mock.Mock(), None)
+        self.assertEqual(run.call_args.args[0][-3:], ["moe", "--", "--enable-prompt-tokens-details"])
+
+    def test_the_longest_underestimate_of_any_cache_is_timed(self) -> None:
+        scale = SUITE.loads["dense-42"].fleet.scale("")
+        for workers in (2, 16):
+            low_size = LowSize(scale)
+            low_size.note({}, 0)
+            self.assertIsNone(low_size.longest_s)
+            for now_s, share in enumerate((1, 0.7, 0.81, 0.79, 0.1, 0.5, 1, 1, 0.7, 1)):
+                sizes = [2 * scale.kv_tokens / workers * each for each in (share, *[1] * (workers - 1))]
+                low_size.note({str(at): {"cache_size": {"tokens": size}} for at, size in enumerate(sizes)}, now_s)
+            self.assertEqual(low_size.longest_s, 3)
 
     def test_each_engine_is_read_by_the_best_counters_that_it_has(self) -> None:
         old = "\nvllm:prefix_cache_hits_total 1\nvllm:prefix_cache_queries_total 10\nvllm:prompt_tokens_total 20"

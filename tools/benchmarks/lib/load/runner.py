@@ -13,18 +13,18 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import median
 
-from launcher.cluster import Node
 from launcher.process import NotReadyError, Processes
 
 from ..run import BenchmarkError, machine, output_of
 from ..simulated_gpu.validity import Validity
 from . import contenders
 from .contenders import OFF, TARGET, Routers, Start
+from .estimates import LowSize, estimates_of
 from .fleets.engines import Engines
 from .plan import Setups
 from .point import Point
 from .site import Site
-from .store import Json, Record, Records
+from .store import Record, Records
 from .workloads.workload import Stage
 
 STARTS_MAX = 3
@@ -40,13 +40,6 @@ def target_of(point: Point, records: Records) -> float | None:
     if not p99s_s or any(map(math.isinf, p99s_s)):
         raise BenchmarkError(f"the target {name} needs a TTFT p99 of `off`: raise --seconds")
     return round(float(name[:-1]) * median(p99s_s), 3)
-
-
-def _estimates(nodes: list[Node]) -> Json:
-    """What the first node has learned. A release before 0.6 does not tell, and neither does a node that has ended."""
-    with contextlib.suppress(OSError, ValueError, LookupError):
-        return {worker["url"]: worker["estimates"] for worker in nodes[0].workers()}
-    return {}
 
 
 def keep_logs(group: Processes, folder: Path, secret: str = "") -> None:
@@ -169,7 +162,10 @@ class Runner:
             counts.append(counters.cache_counters())
 
         fresh_seed = secrets.randbits(31) if fleet.is_kept else None
-        record = workload.play(Stage(point, setting, self.site, group, engines, routers, fresh_seed, target_s, count))
+        stage = Stage(point, setting, self.site, group, engines, routers, fresh_seed, target_s, count)
+        low_size = LowSize(setting.scale)
+        with low_size.watching(routers.nodes if gpus_before else []):
+            record = workload.play(stage)
         count()
         gpus = fleet.read_gpus(engines)
         cached, prompts = (after - before for before, after in zip(*counts[-2:], strict=True))
@@ -179,8 +175,8 @@ class Runner:
             record.players[name] = replace(figures, cached_share=cached / prompts)
         version = output_of(point.contender.program or self.site.binaries / "grapevine", "--version").partition("\n")[0]
         validity = Validity.between(gpus_before, gpus) if gpus_before and gpus else None
-        estimates = _estimates(routers.nodes)
-        return replace(record, machine=machine(), version=version, validity=validity, estimates=estimates)
+        record = replace(record, estimates=estimates_of(routers.nodes), low_size_s=low_size.longest_s)
+        return replace(record, machine=machine(), version=version, validity=validity)
 
     def measure(self, point: Point, records: Records, starts_left: int = STARTS_MAX) -> Record:
         """`records` are those so far, on which its target may depend."""

@@ -39,6 +39,7 @@ class Record:
     validity: Validity | None = None  # on simulated GPUs
     is_searched: bool = False  # a search chose its load
     estimates: Json = field(default_factory=dict)  # of the admin API after the load, by the engine's URL
+    low_size_s: float | None = None  # on simulated GPUs; see estimates.py
 
     @property
     def figures(self) -> Figures:

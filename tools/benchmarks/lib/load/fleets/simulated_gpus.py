@@ -6,6 +6,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from launcher.loopback import free_port, url_of
 from launcher.process import PATIENCE_S, Processes, wait_for
 
 from ...run import BenchmarkError
@@ -20,16 +21,28 @@ from .fleet import Fleet
 DEFAULT_ENGINE = "vllm"
 KV_TOKENS = {"dense": 307_328, "moe": 2_237_040, "ranks": 8 * 369_168, "hybrid": 3_700_000}
 CONTEXT_TOKENS = 262_144
+REPORTED = "reported"  # Responses have their cached tokens, which takes one of these flags.
+REPORTING_FLAGS = {"vllm": "--enable-prompt-tokens-details", "sglang": "--enable-cache-report"}
+LATE, LATE_S = "late", 5  # Each prompt reaches its engine up to this much later.
 START_S = 1800  # tools/h100 has its own limit, and ends when an engine fails
 QUIET_S = 2  # longer than any step, so engines that compute no token for this time are idle
 # It runs once all engines are ready. The comment mark keeps an error that quotes it from passing for its output.
 STAY_UP = 'printf "#%s=%s\\n" tokenizer "$TOKENIZER"; exec sleep infinity'
 
 
+def _delayed(group: Processes, url: str) -> str:
+    port, relay = free_port(), Path(__file__).with_name("late_prompts.py")
+    group.start(sys.executable, "-P", relay, port, url.rpartition(":")[2], LATE_S, name="relay").wait_for_output(
+        "ready"
+    )
+    return url_of(port)
+
+
 @dataclass
 class SimulatedGpus(Fleet):
     profiles: tuple[str, ...]  # of each engine
     engine: str = DEFAULT_ENGINE
+    variant: str = ""  # REPORTED or LATE
 
     is_kept = True
 
@@ -38,10 +51,14 @@ class SimulatedGpus(Fleet):
             raise BenchmarkError(f"a fleet has one of the profiles {', '.join(KV_TOKENS)}, once for each engine")
         self.name = f"{self.engine}-{len(self.profiles)}-{self.profiles[0]}"
         self.title = f"{len(self.profiles)} x {self.engine} as `{self.profiles[0]}`, on simulated H100s"
+        if self.variant:
+            self.name += f"-{self.variant}"
+            self.title += f" ({self.variant})"
 
     def _command(self, *flags: str) -> list[str]:
         engine = [] if self.engine == DEFAULT_ENGINE else ["--engine", self.engine]
-        return ["tools/h100", *engine, *flags, *self.profiles]
+        engine_flags = ["--", REPORTING_FLAGS[self.engine]] if self.variant == REPORTED else []
+        return ["tools/h100", *engine, *flags, *self.profiles, *engine_flags]
 
     def scale(self, workload: str) -> Scale:
         profile, batch = PROFILES[self.profiles[0]], Batch()
@@ -59,8 +76,9 @@ class SimulatedGpus(Fleet):
         if not (tokenizer := re.search("#tokenizer=(.*)", program.text())):
             raise BenchmarkError("the engines were stopped while they started")
         lines = re.findall(r"(?m)^\S+ (http\S+) pid=\d+ model=(\S+) ", program.text())
+        urls = [_delayed(group, url) if self.variant == LATE else url for url, _ in lines]
         ranks = PROFILES[self.profiles[0]].ranks
-        return Engines([url for url, _ in lines], model=lines[0][1], tokenizer=Path(tokenizer[1]), ranks=ranks)
+        return Engines(urls, model=lines[0][1], tokenizer=Path(tokenizer[1]), ranks=ranks)
 
     def settle(self, site: Site, engines: Engines) -> None:
         def is_idle() -> bool:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from ..fleets.simulated_gpus import SimulatedGpus
+from ..fleets.simulated_gpus import LATE, REPORTED, SimulatedGpus
 from ..reports.tables import CACHED, CHATS, FAILED, LONGEST, MEDIAN, PER_MINUTE, RUNS, TAIL, TOKENS, Column, Measure
 from ..store import Record
 from ..workloads.own import Crowd
@@ -80,9 +80,16 @@ def _lost_percent(runs: Sequence[Record]) -> str:
     return f"{max(each.validity.lost_share for each in runs if each.validity) * 100:.1f}"
 
 
-def loads_of(table: Loads, engine: str) -> dict[str, Load]:
+def _low_size_s(runs: Sequence[Record]) -> str:
+    times_s = [each.low_size_s for each in runs if each.low_size_s is not None]
+    return f"{max(times_s):.0f}" if times_s else "-"
+
+
+def loads_of(table: Loads, engine: str, variant: str = "") -> dict[str, Load]:
+    """A variant of the engines is the end of a load's name, as in moe-60-late."""
+    suffix = f"-{variant}" if variant else ""
     return {
-        name: Load(name, crowd, agents, SimulatedGpus(profiles, engine))
+        name + suffix: Load(name + suffix, crowd, agents, SimulatedGpus(profiles, engine, variant))
         for name, (profiles, agents, crowd) in table.items()
     }
 
@@ -91,5 +98,9 @@ def suite(engine: str) -> Suite:
     columns: list[Column | Measure] = []
     for measure in (PER_MINUTE, TOKENS, CACHED, MEDIAN, TAIL, LONGEST):
         columns += [measure, measure.spread("spread")]
-    columns += [*CHATS, FAILED, RUNS, Column("GPUs waited, %", _lost_percent)]
-    return Suite("h100.jsonl", loads_of({**LOADS, **UNFITTED, **MIXED, **BY_RANK}, engine), columns, SECONDS)
+    columns += [*CHATS, FAILED, RUNS, Column("cache underestimated, s", _low_size_s)]
+    columns += [Column("GPUs waited, %", _lost_percent)]
+    loads: dict[str, Load] = {}
+    for variant in ("", REPORTED, LATE):
+        loads |= loads_of({**LOADS, **UNFITTED, **MIXED, **BY_RANK}, engine, variant)
+    return Suite("h100.jsonl", loads, columns, SECONDS)
