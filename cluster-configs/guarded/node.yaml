@@ -30,8 +30,8 @@ prometheus_port: 29000
 
 # Where a running cluster starts from; an operator, whose key is in a file, changes it on all routers at
 # once from the host of any of them, and it stays so while one router lives:
-#     vinectl --endpoint http://127.0.0.1:29000 --api-key-file operator.key settings set cache-threshold 0.5
-cache_threshold: 0.3
+#     vinectl --endpoint http://127.0.0.1:29000 --api-key-file operator.key settings set log-level debug
+log_level: info
 
 cluster_id: guarded
 mesh_host: 0.0.0.0

@@ -13,8 +13,6 @@ prefill:
 decode:
   - http://127.0.0.1:8201
   - http://127.0.0.1:8202
-prefill_policy: cache_aware
-decode_policy: cache_aware
 
 cluster_id: prefill-decode
 mesh_host: 0.0.0.0

@@ -11,7 +11,6 @@ worker_urls:
   - http://127.0.0.1:8002
   - http://127.0.0.1:8003
   - http://127.0.0.1:8004
-policy: cache_aware
 
 # One live seed is enough; a node's own address in the list does no harm.
 cluster_id: three-nodes
