@@ -159,7 +159,7 @@ static const char more_examples[] = "  vinectl workers --watch --filter 'state!=
                                     "  vinectl wait --for ready --nodes 3 --timeout 60\n"
                                     "  vinectl explain request.json\n"
                                     "  vinectl keys generate mesh.keys\n"
-                                    "  vinectl settings set cache-threshold 0.5\n";
+                                    "  vinectl settings set log-level debug\n";
 
 static const char exit_codes[] = "Exit codes: 0 healthy or done, 1 degraded, 2 usage error,\n"
                                  "3 the endpoint did not respond, 4 some nodes were unreachable,\n"
