@@ -23,6 +23,27 @@ hooks:
   - tools/mkdocs/like_github.py
   - tools/mkdocs/search.py
 
+plugins:
+  - search
+  # The former addresses of pages. Never remove one, and name each under "Moved pages" in deploy/upgrades.md.
+  - redirects:
+      redirect_maps:
+        deploy/disruptions.md: deploy/restarts.md
+        features/migration.md: features/failover.md
+        features/retries.md: features/failover.md
+        monitor/doctor.md: monitor/health-summary.md
+        monitor/mesh-links.md: reference/behavior/nodes.md
+        monitor/slo-attainment.md: features/ttft-targets.md
+        monitor/slow-sessions.md: features/sessions.md
+        serve/provider-differences.md: reference/behavior/providers.md
+        engines.md: deploy/engines.md
+        gateways.md: deploy/gateways.md
+        kv-cache.md: features/kv-cache.md
+        models.md: serve/model-aliases.md
+        options.md: reference/options.md
+        scaling.md: deploy/autoscaling.md
+        security.md: deploy/security.md
+
 markdown_extensions:
   - sane_lists
   - pymdownx.highlight
@@ -63,8 +84,7 @@ nav:
       - Sizing: deploy/sizing.md
       - Autoscaling: deploy/autoscaling.md
       - Rolling upgrades: deploy/upgrades.md
-      - Shutdown and restart: deploy/restarts.md
-      - Impact of failures: deploy/disruptions.md
+      - Restarts and failures: deploy/restarts.md
       - Reinforcement learning: deploy/rl.md
   - Serve:
       - Client API: serve/requests.md
@@ -73,28 +93,21 @@ nav:
       - Rate limits: serve/rate-limits.md
       - Model aliases and canaries: serve/model-aliases.md
       - External providers: serve/providers.md
-      - Provider compatibility: serve/provider-differences.md
   - Monitor:
       - Metrics, logs and alerts: monitor/monitoring.md
       - Troubleshooting: monitor/troubleshooting.md
-      - Links between nodes: monitor/mesh-links.md
-      - Health summary: monitor/health-summary.md
-      - Configuration check (doctor): monitor/doctor.md
+      - Health summary and doctor: monitor/health-summary.md
       - Cache misses: monitor/cache-misses.md
-      - Slow sessions: monitor/slow-sessions.md
-      - SLO attainment: monitor/slo-attainment.md
   - Features:
       - Routing and load balancing: features/routing.md
       - LoRA adapter and model affinity: features/adapters.md
-      - Session tracking: features/sessions.md
+      - Sessions: features/sessions.md
       - KV cache tracking: features/kv-cache.md
       - Data-parallel ranks: features/ranks.md
       - Sharing KV caches: features/kv-sharing.md
       - Admission control: features/admission-control.md
       - TTFT targets: features/ttft-targets.md
-      - Retries and circuit breakers: features/retries.md
-      - Mid-stream failover: features/failover.md
-      - Request migration: features/migration.md
+      - Retries and failover: features/failover.md
       - Outlier detection: features/outlier-detection.md
   - Performance:
       - Public workloads: performance/public-workloads.md
@@ -111,6 +124,7 @@ nav:
       - Metrics: reference/metrics.md
       - Log events: reference/log-events.md
       - Limits: reference/limits.md
+      - Exact behavior: reference/behavior/
       - Changelog: ../CHANGELOG.md
   - Internals:
       - Architecture: ../ARCHITECTURE.md
@@ -120,5 +134,6 @@ nav:
       - Mesh protocol: internals/protocol.md
       - Mesh membership: internals/membership.md
       - x86-64 and arm64: internals/processors.md
+      - How builds work: internals/builds.md
       - Design decisions: internals/decisions/
       - Report a vulnerability: ../SECURITY.md

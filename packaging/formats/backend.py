@@ -20,7 +20,7 @@ from .build import Build, PackageError, build_portable
 NO_WAY_TO_BUILD = """this system lacks a tool or a library, which the output above names. Do one of these and try again:
   - Install the compiler and the libraries. In a clone, tools/setup does so on any distribution, also without root.
   - Put micromamba, mamba or conda on the PATH. The portable build then fetches all it needs, without root.
-    Outside Debian and Ubuntu it also needs GV_MIRROR; see docs/start/install.md."""
+    Outside Debian and Ubuntu it also needs GV_MIRROR; see docs/internals/builds.md."""
 
 
 def build_programs() -> Build:

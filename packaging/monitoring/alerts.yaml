@@ -165,7 +165,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests of tenant {{ $labels.tenant }} for {{ $labels.model }} miss their TTFT target."
-          description: "`vinectl status` says what is attainable, and how many engines would meet the target. See docs/monitor/slo-attainment.md."
+          description: "`vinectl status` says what is attainable, and how many engines would meet the target. See docs/features/ttft-targets.md."
 
       - alert: GrapevineTenantAtLimit
         expr: |

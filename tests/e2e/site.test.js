@@ -47,9 +47,10 @@ const serve = async (t, folder) => {
   return `http://127.0.0.1:${server.address().port}`;
 };
 
-test('the search finds the page for a question, and the site asks no other host', async (t) => {
+test('the search finds the page for a question, former addresses lead on, and the site asks no other host', async (t) => {
   const folder = makeFolder();
   await build(ROOT, folder);
+  assert.match(readFileSync(`${folder}/monitor/slo-attainment.html`, 'utf8'), /"0; url=\.\.\/features\/ttft-targets\.html"/);
   const origin = await serve(t, folder);
   const browser = await startBrowser();
   t.after(() => browser.close());
@@ -79,7 +80,8 @@ test('the search finds the page for a question, and the site asks no other host'
 test('the build fails on broken links, on a page that GitHub renders differently, and on a picture from another host', async () => {
   const root = makeFolder();
   for (const part of ['tools/site', 'tools/mkdocs', 'tests/e2e/python-packages']) cpSync(`${ROOT}/${part}`, `${root}/${part}`, { recursive: true });
-  const settings = readFileSync(`${ROOT}/mkdocs.yml`, 'utf8').replace(/^watch:.*/m, '').replace(/^nav:.*/ms, 'nav: [README.md]');
+  const settings = readFileSync(`${ROOT}/mkdocs.yml`, 'utf8').replace(/^watch:.*/m, '')
+    .replace(/^ {2}- redirects:\n( {4}.*\n)+/m, '').replace(/^nav:.*/ms, 'nav: [README.md]');
   mkdirSync(`${root}/docs`);
   writeFileSync(`${root}/mkdocs.yml`, settings);
   writeFileSync(`${root}/NOTES.md`, '# Notes\n\n## `a` & b\n');
@@ -105,8 +107,10 @@ test('the linter fails where a message, an alert or a chart names a page or head
   writeFileSync(`${root}/src/a.c`, 'puts("see docs/start/"\n     "gone.md, docs/start/install.md#wheel and https://a.test/docs/theirs.md");\n');
   writeFileSync(`${root}/packaging/alerts.yaml`, 'description: See docs/start/install.md#gone.\n');
   writeFileSync(`${root}/docs/start/new.md`, '# New\n');
+  writeFileSync(`${root}/mkdocs.yml`, readFileSync(`${ROOT}/mkdocs.yml`, 'utf8').replace(/^ +monitor\/doctor.md:.*\n/m, ''));
   const { stdout } = await promisify(execFile)(`${root}/tools/lint/run`, ['manual']).catch((error) => error);
   assert.deepEqual(stdout.match(/(?<=FAILED: ).*/g), [
     'docs/README.md: no link to docs/start/new.md', 'mkdocs.yml: nav lacks docs/start/new.md',
+    'mkdocs.yml and docs/deploy/upgrades.md do not lead from monitor/doctor.md to the same page',
     'packaging/alerts.yaml: docs/start/install.md has no heading #gone', 'src/a.c: there is no docs/start/gone.md']);
 });

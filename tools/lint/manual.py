@@ -4,7 +4,8 @@ import posixpath
 import re
 from collections.abc import Iterator, Mapping
 
-# Words as `wc -w` counts them, with code and tables. Generated pages and decision records are no part of the manual.
+# Words as `wc -w` counts them, with code and tables. Generated pages and decision records have no limit.
+MANUAL_WORDS_MAX = 35_000  # all of docs/ but the reference and the internals
 PAGE_WORDS_MAX = 1_500
 OTHER_WORDS_MAX = {
     "README.md": 750,  # it is read in a minute
@@ -12,19 +13,25 @@ OTHER_WORDS_MAX = {
     "docs/monitor/troubleshooting.md": 2_000,
     "docs/internals/protocol.md": 3_500,  # a specification must be complete
 }
-GENERATED = ("docs/reference/",)
+REFERENCE, INTERNALS = "docs/reference/", "docs/internals/"
+BEHAVIOR = "docs/reference/behavior/"  # the only part of the reference that is not generated
 DECISIONS = "docs/internals/decisions/"
 INDEX, NAVIGATION = "docs/README.md", "mkdocs.yml"
 POINTING = ("src/", "include/", "packaging/", "cluster-configs/", "cmake/", "proto/", "tools/")
 # Prose that a generator copies into its page; it counts.
 TEMPLATES = ("tools/generators/paths.txt", "tools/generators/headers.txt")
-HISTORIES = ("docs/deploy/upgrades.md", "docs/internals/protocol.md")  # they may name earlier releases
+UPGRADES = "docs/deploy/upgrades.md"
+HISTORIES = (f"{BEHAVIOR}version-skew.md", UPGRADES, "docs/internals/protocol.md")  # they may name earlier releases
 
 Pages = Mapping[str, str]  # the text of each Markdown file and template, and of the navigation, by its path
 
 
 def written_pages(pages: Pages) -> list[str]:
-    return [name for name in pages if name.startswith("docs/") and not name.startswith((*GENERATED, DECISIONS))]
+    return [
+        name
+        for name in pages
+        if name.startswith(BEHAVIOR) or (name.startswith("docs/") and not name.startswith((REFERENCE, DECISIONS)))
+    ]
 
 
 def prose(text: str) -> str:
@@ -44,14 +51,31 @@ def links(name: str, text: str) -> Iterator[tuple[str, str]]:
 
 
 def unlisted(pages: Pages) -> Iterator[str]:
-    """Every page is in the index and in the site's navigation. The site lists the decision records by itself."""
-    wanted = {name for name in pages if name.startswith("docs/") and not name.startswith(DECISIONS)} - {INDEX}
+    """Every page is in the index and in the site's navigation. The site lists two folders by itself."""
+    wanted = {name for name in pages if name.startswith("docs/") and not name.startswith((DECISIONS, BEHAVIOR))}
+    wanted.remove(INDEX)
     indexed = {path for path, _ in links(INDEX, pages[INDEX])}
     entries = re.findall(r"^ +- (?:.*: )?(\S+\.md)$", pages[NAVIGATION], re.M)
     navigated = {posixpath.normpath(f"docs/{entry}") for entry in entries}
     yield from (f"{INDEX}: no link to {name}" for name in sorted(wanted - indexed))
     yield from (f"{NAVIGATION}: nav lacks {name}" for name in sorted(wanted - navigated))
     yield from (f"{NAVIGATION}: there is no {name}" for name in sorted(navigated - set(pages)))
+
+
+def lost_addresses(pages: Pages) -> Iterator[str]:
+    """The site redirects the former address of a page. For those who read the files, one page has the same list."""
+    redirects = dict(re.findall(r"^ +(\S+\.md): (\S+\.md)$", pages[NAVIGATION], re.M))
+    listed = {
+        old: posixpath.normpath(f"deploy/{new}")
+        for old, new in re.findall(r"\[(\S+\.md)\]\((\S+\.md)\)", pages[UPGRADES].partition("## Moved pages")[2])
+    }
+    for old in sorted(redirects.keys() | listed.keys()):
+        if redirects.get(old) != listed.get(old):
+            yield f"{NAVIGATION} and {UPGRADES} do not lead from {old} to the same page"
+        elif f"docs/{redirects[old]}" not in pages:
+            yield f"{NAVIGATION}: {old} leads to {redirects[old]}, which does not exist"
+        elif f"docs/{old}" in pages:
+            yield f"{NAVIGATION}: the redirect of {old} would replace that page"
 
 
 def broken_mentions(pages: Pages, sources: Mapping[str, str]) -> Iterator[str]:
@@ -87,7 +111,11 @@ def failures(pages: Pages) -> Iterator[str]:
         words, words_max = len(pages[name].split()), OTHER_WORDS_MAX.get(name, PAGE_WORDS_MAX)
         if words > words_max:
             yield f"{name} has {words} words, over {words_max}; give each task a page of its own"
+    manual = [name for name in written_pages(pages) if not name.startswith((REFERENCE, INTERNALS))]
+    if (words := sum(len(pages[name].split()) for name in manual)) > MANUAL_WORDS_MAX:
+        yield f"the manual has {words} words, over {MANUAL_WORDS_MAX}; cut repetition, or move edge cases to {BEHAVIOR}"
     yield from unlisted(pages)
+    yield from lost_addresses(pages)
     yield from outdated(pages)
     yield from crowded_cells(pages)
     for name, text in pages.items():

@@ -8,7 +8,7 @@
 
 #include "admin/admin_internal.h"
 
-/** Add the fields that docs/features/kv-cache.md describes to the object of a worker. */
+/** Add the fields about its cache to the object of a worker; see docs/reference/admin-api.md. */
 void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
                         const struct gv_worker *worker);
 

@@ -9,7 +9,7 @@ GV_METRIC(sessions_family, GAUGE, "gv_sessions",
           "This node's part of the cluster's sessions, by state; take the sum over all nodes.",
           .labels = {"state"},
           .remark = "`state` is `running`, `queued`, `provider` or `idle`. One node's part of the "
-                    "last two [can be negative](../monitor/slow-sessions.md#session-metrics).");
+                    "last two [can be negative](../features/sessions.md#session-metrics).");
 GV_METRIC(
     records_family, GAUGE, "gv_session_records",
     "Records in this node's table of the cluster's sessions, by kind.", .labels = {"kind"},

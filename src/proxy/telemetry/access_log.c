@@ -256,7 +256,7 @@ static const char *ttft_result(const struct gv_access_record *record)
  * Field ttft_target_ms: The request's TTFT target: the client's, or else the operator's; 0 if none
  * applies.
  * Field ttft_result: [`met`, `missed` or
- * `unknown`](../monitor/slo-attainment.md#how-requests-count); empty if the request does not count.
+ * `unknown`](../features/ttft-targets.md#how-requests-count); empty if the request does not count.
  * Field dp_rank: The data-parallel rank of the worker that the request was sent to; -1 if the
  * engine has none, or has chosen it.
  * Field prefill_dp_rank: As `dp_rank`, for the prefill worker.

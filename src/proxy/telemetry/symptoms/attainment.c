@@ -13,7 +13,7 @@ GV_METRIC(results_family, COUNTER, "gv_ttft_target_requests_total",
           .remark =
               "`source` is `operator` for the target of an option, or `client` for that of a "
               "header; a request with both counts under each. `result` is [`met`, `missed` or "
-              "`unknown`](../monitor/slo-attainment.md#how-requests-count). Only the first "
+              "`unknown`](../features/ttft-targets.md#how-requests-count). Only the first "
               "--tenant-metrics-max pairs of tenant and model have series; later ones are "
               "`(other)`.");
 
