@@ -237,8 +237,8 @@ struct gv_gossip_detector {
     bool counts_silence;    /* silence_ms counts from the failed probe, not from the suspicion */
     bool tells_opinion;     /* every packet tells its receiver how the sender sees it */
     bool mutes;             /* after a stall or a clock jump, suspect nobody for 1 s */
-    bool holds_masses;      /* when over a quarter is suspect, death needs a failed TCP, too */
-    bool checks_deaths;     /* a reported death is only a suspicion while our session is open */
+    bool confirms_mass_failures; /* when over a quarter is suspect, death needs a failed TCP, too */
+    bool checks_deaths; /* a reported death is only a suspicion while our session is open */
 };
 
 extern const struct gv_gossip_detector gv_gossip_detector_default;

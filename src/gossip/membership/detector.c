@@ -35,7 +35,7 @@ const struct gv_gossip_detector gv_gossip_detector_default = {.probe_interval_ms
                                                               .counts_silence = true,
                                                               .tells_opinion = true,
                                                               .mutes = true,
-                                                              .holds_masses = true,
+                                                              .confirms_mass_failures = true,
                                                               .checks_deaths = true};
 
 void gv_detector_init(struct gv_gossip *gossip)

@@ -198,7 +198,7 @@ static bool is_held(struct gv_gossip *gossip, const struct gv_peer *peer)
 {
     struct gv_member_counts counts = gv_members_counts(gossip);
     uint64_t now_ms = gossip->now.now_ms, since_ms = peer->status_at_ms;
-    if (!gossip->detector_options.holds_masses || counts.suspect < 3 ||
+    if (!gossip->detector_options.confirms_mass_failures || counts.suspect < 3 ||
         counts.suspect * 4 <= counts.active || now_ms >= since_ms + HOLD_MS) {
         return false;
     }
