@@ -181,31 +181,37 @@ static void classify(struct gv_applicant *applicant, uint32_t chosen)
     }
 }
 
-/* Set hold->reason. Returns whether the request may go only to the candidates in `is_open`. */
-static bool check_budgets(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open,
-                          struct gv_hold *hold)
+enum outcome {
+    GOES_TO_CHOSEN,
+    GOES_TO_OPEN, /* only to the candidates that are marked in `is_open` */
+    WAITS         /* for hold->reason */
+};
+
+/* Steps 1 to 5 of docs/internals/scheduler.md. */
+static enum outcome check_budgets(const struct gv_applicant *applicant, uint32_t chosen,
+                                  bool *is_open, struct gv_hold *hold)
 {
     enum gv_hold_reason reason = gv_budgets_check(applicant, chosen);
     if (reason == GV_HOLD_NONE ||
         (!needs_queue_despite_overlap(applicant) && clients_overlap_turns(applicant))) {
-        return false;
+        return GOES_TO_CHOSEN;
     }
     if (reason != GV_HOLD_SLOTS) {
         if (gv_budgets_may_pass_as_short(applicant, chosen)) {
             hold->passing_blocks = (uint32_t)ceil(gv_applicant_bytes(applicant, chosen) /
                                                   applicant->swapper.block_bytes);
-            return false;
+            return GOES_TO_CHOSEN;
         }
         /* Under contention, the request must go to a worker with room. Otherwise room at any worker
          * shows that the fleet is not overloaded, and the request goes to the chosen one: the score
          * has already weighed the backlog there against its cache hits. */
         if (may_use_other_workers(applicant) &&
             mark_candidates_with_room(applicant, chosen, is_open)) {
-            return applicant->is_contended;
+            return applicant->is_contended ? GOES_TO_OPEN : GOES_TO_CHOSEN;
         }
     }
     hold->reason = reason;
-    return false;
+    return WAITS;
 }
 
 bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_request *request,
@@ -234,7 +240,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
      * they do not wait behind new sessions that would evict them. */
     queue.yields_slots |= queue.has_slot_queue && !queue.is_urgent &&
                           !(applicant.is_contended && applicant.is_member);
-    bool must_move = check_budgets(&applicant, chosen, is_open, hold);
+    bool must_move = check_budgets(&applicant, chosen, is_open, hold) == GOES_TO_OPEN;
     /* The head of the queue is swapped in if the credit covers its cost. It pays that cost also if
      * it has found room; see spend_credit() in fair_queue.c. */
     if (queue.position == GV_POSITION_FIRST && (queue.yields_slots || !applicant.is_member)) {

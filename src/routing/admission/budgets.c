@@ -163,6 +163,7 @@ enum gv_hold_reason gv_budgets_check(const struct gv_applicant *applicant, uint3
 {
     const struct gv_queue_status *queue = applicant->queue;
     bool is_behind = queue->position == GV_POSITION_BEHIND;
+    /* A slot that has become free belongs to the head of the queue, so none is counted here. */
     if (is_behind && queue->yields_slots && queue->first_reason == GV_HOLD_SLOTS) {
         return GV_HOLD_SLOTS;
     }

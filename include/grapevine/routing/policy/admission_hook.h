@@ -57,7 +57,9 @@ struct gv_queue_status {
     struct gv_pace pace; /* if FIRST */
     bool is_suspended;   /* it waits, and not only for a slot, so it is in no working set */
     bool is_overflowing; /* requests have waited lately, and a fallback serves some */
-    bool yields_slots;   /* it waits here while all batches are full, so others can overtake it */
+    /* It waits here while all batches are full, so that others can overtake it. That holds for bulk
+     * and for tenants, and admit.c extends it to the default class if `has_slot_queue`. */
+    bool yields_slots;
     bool has_slot_queue; /* it or the head of the queue waits for a slot */
     bool is_urgent;      /* it is above the default class */
     bool has_urgent;     /* requests above the default class have been served lately */
