@@ -73,17 +73,23 @@ static void waiting_sessions_count_with_what_they_leave_in_the_caches(void)
 
 static void a_queue_of_prompts_is_no_lack_of_slots_in_a_prefill_pool(void)
 {
-    CU_ASSERT_EQUAL_FATAL(
-        lab(SMALL,
-            "--gauge --users 45 --prefill-engines 2 --routers 1 --warm-up-s 120 --seconds 200"),
-        0);
-    /* Whether histories count in this pool differs by seed, and moves the whole gauge from 4 to 8.
-     */
-    CU_ASSERT_DOUBLE_EQUAL(gauge_figure("prefill", "requests"), 0.15, 0.1);
-    CU_ASSERT_DOUBLE_EQUAL(gauge_figure("prefill", "memory"), 3.5, 1.5);
-    GV_ASSERT_THAT(gauge_figure("prefill", "engines_needed"), <,
-                   gauge_figure("decode", "engines_needed"));
-    CU_ASSERT_DOUBLE_EQUAL(gauge_figure("decode", "engines_needed"), 10, 2.5);
+    const int seeds = 10;
+    double memory = 0;
+    for (int seed = 1; seed <= seeds; seed++) {
+        char flags[128];
+        (void)snprintf(flags, sizeof flags,
+                       "--gauge --users 45 --prefill-engines 2 --routers 1 --warm-up-s 120 "
+                       "--seconds 200 --seed %d",
+                       seed);
+        CU_ASSERT_EQUAL_FATAL(lab(SMALL, flags), 0);
+        CU_ASSERT_DOUBLE_EQUAL(gauge_figure("prefill", "requests"), 0.15, 0.1);
+        GV_ASSERT_THAT(gauge_figure("prefill", "engines_needed"), <,
+                       gauge_figure("decode", "engines_needed"));
+        CU_ASSERT_DOUBLE_EQUAL(gauge_figure("decode", "engines_needed"), 10, 2.5);
+        memory += gauge_figure("prefill", "memory") / seeds;
+    }
+    /* Whether histories count in this pool differs by seed, and moves this part from 2.4 to 5.8. */
+    CU_ASSERT_DOUBLE_EQUAL(memory, 3.5, 1.5);
 }
 
 /* ---- partitions ---- */
