@@ -8,6 +8,8 @@
 #include "room.h"
 #include <stdio.h>
 
+#define EPHEMERAL_PORT_END 61000u /* by Linux's default, no connection gets a port from here on */
+
 static void on_accept(void *owner, struct gv_stream *stream)
 {
     conn_accept(owner, stream, false);
@@ -80,10 +82,9 @@ static void close_events(struct mock_worker *worker)
 
 /* A rank adds its number to the ports of the first. Only vLLM can leave those of each rank to the
  * kernel, since it tells them all. */
-static enum gv_err bind_events(struct mock_worker *worker, uint32_t index)
+static enum gv_err bind_events(struct mock_worker *worker, uint16_t port)
 {
     const struct mock_options *options = &worker->mock->options;
-    uint16_t port = port_at(options->kv_events_port, 2 * index * options->dp_size);
     uint16_t replay_port = port_at(port, options->dp_size);
     enum gv_err err = GV_OK;
     for (uint32_t i = 0; i < options->dp_size && err == GV_OK; i++) {
@@ -102,14 +103,19 @@ static enum gv_err bind_events(struct mock_worker *worker, uint32_t index)
     return err;
 }
 
-/* The ports after one that the kernel has chosen may be taken. */
+/* The port after one that the kernel has chosen may be taken. On a busy Linux it always is, since
+ * listeners get the odd ports and connections the even ones. So further tries are above their
+ * range. */
 static enum gv_err open_events(struct mock_worker *worker, uint32_t index)
 {
-    uint32_t tries = worker->mock->options.kv_events_port == 0 ? 100 : 1;
-    enum gv_err err = GV_EEXISTS;
-    for (uint32_t i = 0; i < tries && err == GV_EEXISTS; i++) {
+    const struct mock_options *options = &worker->mock->options;
+    uint32_t count = 2 * options->dp_size;
+    enum gv_err err = bind_events(worker, port_at(options->kv_events_port, index * count));
+    for (uint32_t port = EPHEMERAL_PORT_END;
+         err == GV_EEXISTS && options->kv_events_port == 0 && port + count <= UINT16_MAX;
+         port += count) {
         close_events(worker);
-        err = bind_events(worker, index);
+        err = bind_events(worker, (uint16_t)port);
     }
     return err;
 }
