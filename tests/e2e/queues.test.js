@@ -24,11 +24,12 @@ const whenFewerWait = (nodes, count) => until(`fewer than ${count} wait`, async 
 // The tests mostly wait for timers of the product, so they run at once.
 describe('requests that wait', { concurrency: true }, () => {
   // A rank is the position in which a request must go.
-  const target = (minutes) => ({ 'x-llm-d-slo-ttft-ms': minutes * 60000 });
+  // Deadlines count only within a minute, after which the request without a target would go first anyway.
+  const target = (seconds) => ({ 'x-llm-d-slo-ttft-ms': seconds * 1000 });
   for (const [order, arrivals] of Object.entries({
     arrival: [1, 0, 2, 1].map((place, rank) => ({ place, rank })),
-    deadlines: [{ place: 0, rank: 3 }, { place: 1, rank: 2, headers: target(50) },
-      { place: 2, rank: 0, headers: target(30) }, { place: 0, rank: 1, headers: target(40) }],
+    deadlines: [{ place: 0, rank: 3 }, { place: 1, rank: 2, headers: target(59) },
+      { place: 2, rank: 0, headers: target(45) }, { place: 0, rank: 1, headers: target(52) }],
   })) {
     test(`go in the order of ${order}, at whichever node`, async (t) => {
       const { nodes, send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
