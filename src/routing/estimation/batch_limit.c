@@ -72,7 +72,7 @@ void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32
     batch->waited = waiting + (stays_full ? batch->waited : 0);
     bool is_capped = stays_full && running + 0.5 > batch->largest && !is_explained;
     bool is_firm = is_capped && batch->waited >= FIRM_WAITING;
-    bool is_tentative = is_capped && !batch->is_firm;
+    bool is_tentative = !batch->is_firm && (is_capped || (stays_full && is_explained));
     bool has_lapsed = !batch->is_firm && running == limit && waiting == 0 && !is_explained;
     /* A report between the end of one request and the start of the next is short by one, so one
      * more running request raises the limit instead of refuting it. */

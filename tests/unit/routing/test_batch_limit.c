@@ -117,24 +117,22 @@ static void a_queue_behind_one_long_prefill_proves_no_limit(void)
             for (uint32_t poll = 0; poll <= polls + 1; poll++) {
                 report.at_ms += interval_ms;
                 gv_load_hear(table, 0, &report);
-                CU_ASSERT_EQUAL(is_limit(2, GV_SOURCE_MEASURED), poll > polls);
+                CU_ASSERT_EQUAL(gv_batch_limit_of(table, 0).is_firm, poll > polls);
             }
         }
     }
     gv_load_free(table);
 }
 
-static void a_queue_for_memory_leaves_the_limit_that_the_engine_states(void)
+static void full_memory_limits_the_batch_only_until_a_larger_one_runs(void)
 {
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
-    for (uint32_t batch = 1; batch < 1000; batch *= 3) {
-        gv_load_reset(table, 0);
-        gv_batch_limit_set_prior(table, 0, GV_SOURCE_ENGINE, 1024);
-        for (int poll = 0; poll < 5; poll++) {
-            hear(batch, 40, 1000 * batch / (batch + 1) + 1);
-        }
-        CU_ASSERT(is_limit(1024, GV_SOURCE_ENGINE));
-    }
+    gv_batch_limit_set_prior(table, 0, GV_SOURCE_ENGINE, 4096);
+    hear(7, 1, 950);
+    hear(7, 1, 950);
+    CU_ASSERT(is_limit(7, GV_SOURCE_MEASURED) && !gv_batch_limit_of(table, 0).is_firm);
+    hear(12, 0, 500);
+    CU_ASSERT(is_limit(4096, GV_SOURCE_ENGINE));
     gv_load_free(table);
 }
 
@@ -220,5 +218,5 @@ GV_SUITE("routing/batch_limit", GV_CASE(streams_refute_a_queue_that_every_poll_f
          GV_CASE(reports_correct_any_prior_in_both_directions),
          GV_CASE(a_queue_behind_unexpected_prefills_proves_no_limit),
          GV_CASE(a_queue_behind_one_long_prefill_proves_no_limit),
-         GV_CASE(a_queue_for_memory_leaves_the_limit_that_the_engine_states),
+         GV_CASE(full_memory_limits_the_batch_only_until_a_larger_one_runs),
          GV_CASE(the_limit_of_another_node_is_adopted_once_unless_it_is_refuted))

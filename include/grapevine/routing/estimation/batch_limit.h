@@ -6,14 +6,15 @@
  * hides what the engine can run.
  *
  * Two reports in a row with the same batch and a queue measure the limit, until a larger batch
- * refutes it. A queue that full memory or prefills explain measures nothing, since that batch would
- * not be the limit under another load. The measurement is *firm* if the queue is too long to be
- * chance. All nodes get the same reports, and one that joins later adopts their firm limits.
+ * refutes it. The measurement is *firm* if neither memory, prefills nor chance explain the queue,
+ * so that it would also hold under another load. All nodes get the same reports, and one that joins
+ * later adopts their firm limits. A limit that is not firm is needed too: by it, tenants wait in
+ * the nodes while an engine's memory is full, where they get their shares, and not in the engine.
  *
  * Every new request waits for the engine's next step, so reports can show a queue by chance, and
  * always do if clients are in lockstep with the polls. Routing would keep the batch within the
  * false limit. So a report's queue is refuted as soon as more streams have output than it had
- * running. Other responses do not show that. Therefore a queue counts only at the
+ * running. Other responses do not show that. Therefore an unexplained queue counts only at the
  * largest recent batch, and a limit that is not firm lapses when the engine runs at it without a
  * queue.
  *
