@@ -122,7 +122,10 @@ const fieldsOf = (value, at) => {
 
 const fieldsOfText = (said, at) => (/^[[{]/.test(said) ? fieldsOf(JSON.parse(said), at) : []);
 
-// Of what the admin port answers to those of the routes that only read.
+// The overview has this only while most requests are queued, which one poll of an engine may show by chance.
+const MOST_WAIT = 'most_wait';
+
+// Of what the admin port answers to those of the routes that only read, without what queueFields() finds.
 export const readFields = async (node, routes) => {
   const { id } = JSON.parse((await ask(node.url, 'GET', '/workers')).text).workers[0];
   const fields = fieldsOfText((await ask(node.url, 'POST', '/grapevine/v1/explain', CHAT)).text, 'explain');
@@ -130,7 +133,26 @@ export const readFields = async (node, routes) => {
     const answer = await ask(node.metrics, 'GET', route.split(' ')[2].replace('{id}', id).replace('{path}', 'mock-model'));
     if (answer.status === 200) fields.push(...fieldsOfText(answer.text, route));
   }
-  return new Set(fields);
+  return new Set(fields.filter((field) => !field.includes(`.${MOST_WAIT}`)));
+};
+
+// Of a node at which one request runs and two are queued. The first releases do not report that.
+export const queueFields = async (t, folder, engine) => {
+  if (!programText(folder).includes(`${MOST_WAIT}\0`)) return new Set();
+  const node = await startVersion(t, folder, '--worker-urls', engine.url, '--max-concurrent-requests', '1',
+    '--queue-size', '2', '--queue-timeout-secs', '3600');
+  await awaitAnswer(node);
+  const stream = await startEndless(node.url);
+  const queued = Promise.allSettled([1, 2].map(() => ask(node.url, 'POST', '/v1/chat/completions', CHAT)));
+  let shown;
+  await until('the overview shows that most requests are queued', async () => {
+    shown = JSON.parse((await ask(node.metrics, 'GET', '/grapevine/v1/overview')).text)[MOST_WAIT];
+    return shown !== undefined;
+  });
+  await stop(node, 'SIGKILL');
+  stream.destroy();
+  await queued;
+  return new Set(fieldsOf(shown, MOST_WAIT));
 };
 
 const addWorker = async (node, engine) => {

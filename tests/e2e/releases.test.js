@@ -79,6 +79,8 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     }, 60);
     await assertKept(await offered.vinectlFields(release, old, keyFile, commands), 200,
       () => offered.vinectlFields(BIN, node, keyFile, commands), 60);
+    await assertKept(await offered.queueFields(t, release, spare), version < '0.5.0' ? 0 : 6,
+      () => offered.queueFields(t, BIN, spare));
   });
 
   await t.test(`the metrics of ${version} are kept`, async () =>
