@@ -44,6 +44,13 @@ export const startServingPair = async (t, folder, ...flags) => {
   return first;
 };
 
+// A node that serves one request at a time, and the endless stream behind which all others are queued.
+const startBusyNode = async (t, folder, engine, ...flags) => {
+  const node = await startVersion(t, folder, '--worker-urls', engine.url, '--max-concurrent-requests', '1', ...flags);
+  await awaitAnswer(node);
+  return { node, stream: await startEndless(node.url) };
+};
+
 const matchesOf = (said, pattern) => [...said.matchAll(pattern)].map((match) => match[1]);
 
 // ---- without a cluster ----
@@ -139,10 +146,7 @@ export const readFields = async (node, routes) => {
 // Of a node at which one request runs and two are queued. The first releases do not report that.
 export const queueFields = async (t, folder, engine) => {
   if (!programText(folder).includes(`${MOST_WAIT}\0`)) return new Set();
-  const node = await startVersion(t, folder, '--worker-urls', engine.url, '--max-concurrent-requests', '1',
-    '--queue-size', '2', '--queue-timeout-secs', '3600');
-  await awaitAnswer(node);
-  const stream = await startEndless(node.url);
+  const { node, stream } = await startBusyNode(t, folder, engine, '--queue-size', '2', '--queue-timeout-secs', '3600');
   const queued = Promise.allSettled([1, 2].map(() => ask(node.url, 'POST', '/v1/chat/completions', CHAT)));
   let shown;
   await until('the overview shows that most requests are queued', async () => {
@@ -298,10 +302,7 @@ export const errors = async (node) => {
 
 // Of a node that serves one request at a time and lets one wait. Its engine does not end the first one.
 export const admissionErrors = async (t, folder, engine, ...flags) => {
-  const node = await startVersion(t, folder, '--worker-urls', engine.url, '--max-concurrent-requests', '1',
-    '--queue-size', '1', '--queue-timeout-secs', '200ms', ...flags);
-  await awaitAnswer(node);
-  const stream = await startEndless(node.url);
+  const { node, stream } = await startBusyNode(t, folder, engine, '--queue-size', '1', '--queue-timeout-secs', '200ms', ...flags);
   const seen = new Map();
   await until('one request has timed out in the queue and one has found it full', async () => {
     for (const answer of await Promise.all([1, 2].map(() => ask(node.url, 'POST', '/v1/chat/completions', CHAT)))) {

@@ -97,8 +97,7 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
 };
 
 test('what earlier releases offered is kept', { concurrency: 2 }, async (t) => {
-  const engines = [await startEngine(t, '--decode-ms', '10', '--output-tokens-max', '100000'),
-    await startEngine(t, '--decode-ms', '10')];
+  const engines = await Promise.all([1, 2].map(() => startEngine(t, '--decode-ms', '10', '--output-tokens-max', '100000')));
   await offered.startEndless(engines[0].url); // some fields are there only while an engine has load
   await Promise.all(RELEASES.map((release) =>
     t.test(release.version, { ...needsReleases(release.version), concurrency: 1 }, (one) => compare(one, release, engines, makeFile(offered.KEY)))));
