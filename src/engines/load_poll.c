@@ -66,6 +66,7 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
     uint32_t now = in_flight(check, index);
     uint64_t ours = now > in_flight_before ? now : in_flight_before;
     uint64_t all = (uint64_t)load->running + load->waiting;
+    const struct gv_worker *worker = gv_health_check_worker(check);
     struct gv_load_report result = {
         .at_ms = gv_health_check_now_ms(check),
         .running = load->running,
@@ -77,6 +78,8 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
         .used_tokens = load->used_tokens,
         .progress = hash_progress(load),
         .is_own = true,
+        /* The connector of a decode worker only receives from the prefill worker. */
+        .has_store = load->has_store && worker != NULL && worker->pool != GV_POOL_DECODE,
         .prefilled_tokens = (uint32_t)(load->queried_tokens - load->cached_tokens),
         .generated_tokens = (uint32_t)load->generated_tokens,
         .queried_tokens = (uint32_t)load->queried_tokens,
@@ -94,6 +97,7 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
         sum.running += loads[i].running;
         sum.waiting += loads[i].waiting;
         sum.deferred += loads[i].deferred;
+        sum.has_store |= loads[i].has_store;
         sum.used_tokens += loads[i].used_tokens;
         sum.prompt_tokens += loads[i].prompt_tokens;
         sum.generated_tokens += loads[i].generated_tokens;

@@ -193,7 +193,8 @@ static void the_report_of_an_engine_travels_from_the_node_that_has_polled_it(voi
                                   .queried_tokens = 12,
                                   .prefilled_tokens = 11,
                                   .generated_tokens = 10,
-                                  .deferred = 4};
+                                  .deferred = 4,
+                                  .has_store = true};
     begin_with_worker();
     sent.at_ms = gv_mesh_now().now_ms - 500;
     gv_load_hear(a.load, at_a, &sent);
@@ -212,6 +213,7 @@ static void the_report_of_an_engine_travels_from_the_node_that_has_polled_it(voi
         CU_ASSERT_EQUAL(heard.running, 5);
         CU_ASSERT_EQUAL(heard.waiting, 6);
         CU_ASSERT_EQUAL(heard.deferred, 4);
+        CU_ASSERT(heard.has_store);
         CU_ASSERT_EQUAL(heard.foreign, 7);
         CU_ASSERT_EQUAL(heard.used_tokens, 8);
         CU_ASSERT_EQUAL(heard.progress, 9);

@@ -110,6 +110,7 @@ struct gv_engine_load {
     double usage;         /* share of the KV cache in use, 0 to 1; meaningful when has_usage */
     uint64_t used_tokens; /* of the KV cache; 0: unknown */
     bool seems_asleep;    /* the metrics suggest that the engine sleeps; a health check decides */
+    bool has_store;       /* it has looked prefixes up in a KV connector */
     /* Prompt tokens looked up in the cache, and found there, since the engine started. Both are 0
      * if it does not count them. */
     uint64_t queried_tokens, cached_tokens;

@@ -197,6 +197,9 @@ static void add_value(struct gv_engine_load *load, enum gv_scrape_measure measur
     case GV_SCRAPE_QUERIED:
         load->queried_tokens = add_tokens(load->queried_tokens, value);
         break;
+    case GV_SCRAPE_STORE:
+        load->has_store |= value > 0;
+        break;
     case GV_SCRAPE_CACHED:
         load->cached_tokens = add_tokens(load->cached_tokens, value);
         break;

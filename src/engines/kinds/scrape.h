@@ -25,6 +25,7 @@ enum gv_scrape_measure {
     GV_SCRAPE_PROMPT,      /* prompt tokens */
     GV_SCRAPE_GENERATED,   /* output tokens */
     GV_SCRAPE_QUERIED,     /* prompt tokens that were looked up in the cache */
+    GV_SCRAPE_STORE,       /* those of them that were looked up in a store */
     GV_SCRAPE_CACHED       /* prompt tokens found in the cache, summed over its tiers */
 };
 

@@ -350,6 +350,7 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
         {"vllm:prefix_cache_queries_total", GV_SCRAPE_QUERIED},
         {"vllm:prefix_cache_hits_total", GV_SCRAPE_CACHED},
         {"vllm:external_prefix_cache_hits_total", GV_SCRAPE_CACHED},
+        {"vllm:external_prefix_cache_queries_total", GV_SCRAPE_STORE},
         {NULL, GV_SCRAPE_RUNNING},
     };
     uint32_t count = gv_scrape_loads(body, gauges, "engine", loads);

@@ -52,6 +52,7 @@ static void write_report(const struct gv_load_report *from, uint64_t now_ms,
     report->running = from->running;
     report->waiting = from->waiting;
     report->deferred = from->deferred;
+    report->has_store = from->has_store;
     report->foreign = from->foreign;
     report->has_usage = from->usage_permille <= 1000;
     report->usage_permille = report->has_usage ? from->usage_permille : 0;

@@ -102,6 +102,7 @@ static void forward_report(struct gv_mesh *mesh, uint32_t index, const Mesh__Eng
         .running = from->running,
         .waiting = from->waiting,
         .deferred = from->deferred,
+        .has_store = from->has_store,
         .foreign = foreign_of(from, gv_load_get(mesh->options.load, index)),
         .usage_permille = has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
         .progress = from->progress,

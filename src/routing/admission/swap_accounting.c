@@ -128,7 +128,8 @@ static uint64_t kv_bytes_of(const struct gv_plan *plan, const struct gv_decision
 /* Will the history of a request that is being sent miss for lack of room? An overloaded engine
  * confirms that only a minute later, when it has worked off its queue. The estimated size may be
  * wrong, so the engine must also report a queue and full memory, which leaves none for paused
- * sessions. An engine with a host tier or a store may still have the history there. */
+ * sessions. An engine with a host tier or a store may still have the history there. The same report
+ * tells of the store, since a health check may find it only a minute later. */
 static bool will_miss(const struct gv_swapper *swapper, const struct gv_decision *decision,
                       struct gv_working_set set)
 {
@@ -139,7 +140,7 @@ static bool will_miss(const struct gv_swapper *swapper, const struct gv_decision
            history->pause_s <= set.horizon_s &&
            gv_load_heard(swapper->load, history->worker, &report) && report.waiting > 0 &&
            report.usage_permille != GV_LOAD_USAGE_UNKNOWN &&
-           report.usage_permille >= 1000 * GV_FILLED_SHARE &&
+           report.usage_permille >= 1000 * GV_FILLED_SHARE && !report.has_store &&
            gv_engine_cache_told(gv_load_cache(swapper->load, history->worker)).farthest ==
                GV_TIER_DEVICE;
 }

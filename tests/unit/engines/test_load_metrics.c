@@ -52,6 +52,18 @@ static void deferred_requests_are_told_from_those_that_wait_for_room(void)
     CU_ASSERT_EQUAL(loads[0].deferred, 5);
 }
 
+static void a_store_shows_with_its_first_lookup(void)
+{
+    const char *text = "vllm:num_requests_running{engine=\"0\"} 1\n"
+                       "vllm:num_requests_running{engine=\"1\"} 1\n"
+                       "vllm:external_prefix_cache_queries_total{engine=\"0\"} 0.0\n"
+                       "vllm:external_prefix_cache_queries_total{engine=\"1\"} 16.0\n";
+    CU_ASSERT_EQUAL_FATAL(read_metrics("vllm", text), 2);
+    CU_ASSERT_FALSE(loads[0].has_store);
+    CU_ASSERT(loads[1].has_store);
+    CU_ASSERT_EQUAL(loads[1].queried_tokens, 0);
+}
+
 static void the_tokens_of_all_series_are_summed(void)
 {
     CU_ASSERT_EQUAL_FATAL(read_metrics("vllm",
@@ -80,4 +92,5 @@ static void a_sum_of_requests_does_not_wrap(void)
 
 GV_SUITE("engines/load_metrics", GV_CASE(the_requests_of_all_series_of_a_rank_are_summed),
          GV_CASE(deferred_requests_are_told_from_those_that_wait_for_room),
-         GV_CASE(the_tokens_of_all_series_are_summed), GV_CASE(a_sum_of_requests_does_not_wrap))
+         GV_CASE(a_store_shows_with_its_first_lookup), GV_CASE(the_tokens_of_all_series_are_summed),
+         GV_CASE(a_sum_of_requests_does_not_wrap))

@@ -92,6 +92,8 @@ static void misses_are_foreseen_only_at_an_engine_that_queues_for_memory(void)
                                         .waiting = rows[i].waiting,
                                         .usage_permille = rows[i].usage_permille};
         CU_ASSERT_EQUAL(is_foreseen(report, rows[i].farthest, rows[i].blocks), rows[i].is_foreseen);
+        report.has_store = true;
+        CU_ASSERT_FALSE(is_foreseen(report, rows[i].farthest, rows[i].blocks));
     }
 }
 

@@ -74,7 +74,8 @@ static void hear(const struct router_node *watcher, uint32_t index,
         .waiting = polled->waiting,
         .foreign = all > ours ? all - ours : 0,
         .usage_permille = (uint32_t)(polled->used_tokens * 1000 / polled->memory_tokens),
-        .used_tokens = polled->used_tokens};
+        .used_tokens = polled->used_tokens,
+        .has_store = lab_statement_of(&grapevine->context, polled->engine).has_store};
     if (grapevine->context.options->knowledge != LAB_TOLD) {
         report.queried_tokens = (uint32_t)polled->lookups.queried_tokens;
         report.prefilled_tokens = report.queried_tokens - (uint32_t)polled->lookups.cached_tokens;

@@ -162,8 +162,8 @@ static uint16_t hash_bytes(struct gv_slice packed)
     return packed.len == 0 ? 0 : (uint16_t)(1 + gv_siphash(secret, packed) % UINT16_MAX);
 }
 
-/* The old form of an engine's report has no serial and no deferred requests, and its age grows at
- * each relay. */
+/* The old form of an engine's report has no serial, deferred requests or store, and its age grows
+ * at each relay. */
 static uint16_t hash_load(struct gv_slice packed)
 {
     uint8_t bytes[GV_UNKNOWN_VALUE_MAX];
@@ -172,6 +172,7 @@ static uint16_t hash_load(struct gv_slice packed)
     if (load->report != NULL) {
         load->report->serial = 0;
         load->report->deferred = 0;
+        load->report->has_store = false;
         load->report->age_ms = 0;
     }
     size_t len = mesh__load__pack(load, bytes);

@@ -59,6 +59,7 @@ struct gv_load_report {
     uint64_t used_tokens;    /* tokens in its KV cache; 0: unknown */
     uint32_t progress;       /* a hash of the figures that move while it computes; 0: unknown */
     bool is_own;             /* this node did the poll */
+    bool has_store;          /* it has looked prefixes up in a KV connector */
     /* The prompt tokens that it has looked up in its cache, and those that have missed. They share
      * a word, so both are from one poll. The counters wrap around; 0: unknown. */
     uint32_t queried_tokens, prefilled_tokens;
