@@ -169,7 +169,7 @@ static json_t *estimates_json(const struct gv_proxy_shared *shared, const struct
                   count_json(engine.block_tokens), "source", gv_source_name(source));
     json_t *batch =
         json_pack("{s:o, s:s}", "requests", count_json(limit != GV_LOAD_SLOTS_UNKNOWN ? limit : 0),
-                  "source", gv_source_name(total.source));
+                  "source", total.is_by_memory ? "memory" : gv_source_name(total.source));
     json_t *speed = json_pack(
         "{s:I, s:f, s:s}", "prefill_tokens_per_s", (json_int_t)llround(prefill), "output_token_ms",
         belief->service.token_ms, "source", gv_source_name(belief->speed_source));

@@ -14,12 +14,15 @@ struct gv_batch_limit gv_batch_limit_of(const struct gv_load_table *table, uint3
     for (enum gv_source source = GV_SOURCE_MEASURED; source != GV_SOURCE_DEFAULT; source--) {
         uint32_t limit = batch->limits[source];
         if (limit > 0 && (source == GV_SOURCE_MEASURED || limit >= batch->largest)) {
+            bool is_tentative = source == GV_SOURCE_MEASURED && !batch->is_firm;
             return (struct gv_batch_limit){limit, source, batch->is_firm > 0,
-                                           source != GV_SOURCE_PEERS};
+                                           source != GV_SOURCE_PEERS,
+                                           is_tentative && batch->lacked_memory};
         }
         if (limit > 0) {
             double doubled = fmin(limit * exp2(ceil(log2(batch->largest / limit))), INT32_MAX);
-            return (struct gv_batch_limit){(uint32_t)doubled, GV_SOURCE_MEASURED, false, false};
+            return (struct gv_batch_limit){.requests = (uint32_t)doubled,
+                                           .source = GV_SOURCE_MEASURED};
         }
     }
     return (struct gv_batch_limit){.requests = GV_LOAD_SLOTS_UNKNOWN};

@@ -129,9 +129,15 @@ void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t c
     note_dequeued(table, worker, before > bytes ? before - bytes : 0);
 }
 
-/* Would the reported requests wait even if the batch had no limit? They would if two more like the
- * running ones do not fit into memory, or if one prefill takes longer than a slot takes to free up.
- */
+/* Is there no KV memory for two more requests like the running ones? */
+static bool lacks_memory(const struct gv_load_report *report)
+{
+    return report->usage_permille <= 1000 &&
+           report->usage_permille * (report->running + 2.0) > 1000.0 * report->running;
+}
+
+/* Would the reported requests wait even if the batch had no limit? They would for lack of memory,
+ * or if one prefill takes longer than a slot takes to free up. */
 static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker,
                               const struct gv_load_report *report)
 {
@@ -141,9 +147,7 @@ static bool waits_for_prompts(const struct gv_load_table *table, uint32_t worker
     double prefill_ms = (double)(load.own_bytes + load.remote_bytes) / (report->waiting + 1.0) /
                         service.prefill_bytes_per_ms;
     double response_ms = service.answer_tokens * (service.token_ms + service.crowd_ms * running);
-    return prefill_ms * running > response_ms ||
-           (report->usage_permille <= 1000 &&
-            report->usage_permille * (running + 2) > 1000 * running);
+    return prefill_ms * running > response_ms || lacks_memory(report);
 }
 
 /* Has the engine spent most of the time between two reports on prefill? Its own counter also shows
@@ -182,6 +186,9 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     if (!is_copy) {
         /* Deferred requests would wait in an empty batch too. */
         uint32_t queued = next.waiting > next.deferred ? next.waiting - next.deferred : 0;
+        if (queued > 0) {
+            cell_at(table, worker)->batch.lacked_memory = lacks_memory(report);
+        }
         gv_batch_limit_observe(table, worker, next.running, queued,
                                was_prefilling(table, worker, &last, report) ||
                                    waits_for_prompts(table, worker, report));

@@ -45,6 +45,7 @@ struct batch {
     _Atomic uint32_t last_full; /* the batch of the last report if that had a queue, else 0 */
     _Atomic uint64_t waited;    /* the sum of the queues in the last reports with that batch */
     _Atomic uint32_t is_firm, was_firm;
+    _Atomic bool lacked_memory;      /* in the last report that had a queue */
     _Atomic double largest;          /* of the recent batches */
     _Atomic uint64_t prefill_end_ms; /* the latest end of the prefills that reports have shown */
 };

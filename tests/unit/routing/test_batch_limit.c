@@ -131,8 +131,13 @@ static void full_memory_limits_the_batch_only_until_a_larger_one_runs(void)
     hear(7, 1, 950);
     hear(7, 1, 950);
     CU_ASSERT(is_limit(7, GV_SOURCE_MEASURED) && !gv_batch_limit_of(table, 0).is_firm);
+    hear(3, 0, 400);
+    CU_ASSERT(gv_batch_limit_of(table, 0).is_by_memory);
     hear(12, 0, 500);
-    CU_ASSERT(is_limit(4096, GV_SOURCE_ENGINE));
+    CU_ASSERT(is_limit(4096, GV_SOURCE_ENGINE) && !gv_batch_limit_of(table, 0).is_by_memory);
+    hear(12, 1, 500);
+    hear(12, 1, 500);
+    CU_ASSERT(is_limit(12, GV_SOURCE_MEASURED) && !gv_batch_limit_of(table, 0).is_by_memory);
     gv_load_free(table);
 }
 

@@ -128,7 +128,13 @@ ROUTING: Members = {
             block_tokens=nullable(integer("The step in which hits grow, if the engine reports it.")),
             source=SOURCE,
         ),
-        batch_limit=record(requests=nullable(integer("How many run at once, if a limit is known.")), source=SOURCE),
+        batch_limit=record(
+            requests=nullable(integer("How many run at once, if a limit is known.")),
+            source=word(
+                "default, peers, operator, engine, measured, events, memory",
+                "Where the estimate comes from. With `memory`, so many filled the KV memory, and more may run.",
+            ),
+        ),
         speed=record(
             prefill_tokens_per_s=integer(),
             output_token_ms=number("The time per output token of a request that runs alone."),

@@ -34,6 +34,7 @@ struct gv_batch_limit {
     enum gv_source source;
     bool is_firm;
     bool is_own; /* it was stated for this worker or measured there, so peers may start from it */
+    bool is_by_memory; /* it was measured at full KV memory, so more requests may fit */
 };
 
 struct gv_batch_limit gv_batch_limit_of(const struct gv_load_table *table, uint32_t worker);
