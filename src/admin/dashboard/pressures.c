@@ -134,7 +134,7 @@ static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv
         return true;
     }
     /* The cache may be larger than the engine says, so an overflow counts only with misses. */
-    return has_reuse && gv_contention_of(shared->load, worker->index) > 0 &&
+    return has_reuse && gv_contention_of(shared->load, worker->index) > 1 &&
            gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
 }
 

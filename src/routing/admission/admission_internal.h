@@ -9,9 +9,9 @@
 #include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
 
-/* Contention (contention.c) grows only while contested blocks take more than this share of an
- * engine's prefill time, since swapping costs about as much. Short requests may take the same share
- * without room. */
+/* Requests wait for memory only while contested blocks take more than this share of an
+ * engine's time (contention.c), since swapping costs about as much. Short requests may take the
+ * same share without room. */
 #define GV_TOLERATED_SHARE 0.15
 /* A session that is idle for this many times the mean pause has probably ended. */
 #define GV_RETENTION_PAUSES 2.0

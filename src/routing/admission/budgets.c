@@ -134,11 +134,6 @@ static double prefill_backlog_bytes(const struct gv_applicant *applicant, uint32
  * requests find at most one prefill ahead of them. */
 static struct budget prefill_budget(const struct gv_applicant *applicant, uint32_t candidate)
 {
-    uint32_t worker = applicant->facts->index[candidate];
-    /* If the engine chooses among ranks, the node cannot know which of them has the backlog. */
-    if (gv_engine_cache_told(gv_load_cache(applicant->swapper.load, worker)).rank_count > 1) {
-        return unlimited;
-    }
     bool is_one_at_a_time = (applicant->is_contended || applicant->queue->has_urgent) &&
                             applicant->queue->position != GV_POSITION_ALONE;
     return (struct budget){

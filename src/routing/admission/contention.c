@@ -1,27 +1,27 @@
 /*
  * contention.c - measures whether sessions compete for a worker's cache; see admission.h.
  *
- * The contested blocks of all nodes flow into a leaky bucket. Misses that cost the engine little of
- * its time drain away, and so do short bursts. Only thrashing fills the bucket. While it
- * is full, one trial after another checks that the limit of the working set prevents misses.
+ * Its level is the share of the engine's time that contested histories take to compute again, or
+ * would take without the queue, as a multiple of the tolerated share. It is a moving average over a
+ * window of WINDOW_FILLS fill times, in each of which the engine prefills as much as the limit:
  *
- * The bucket's level is the contention. Its unit is the limit of the working set:
+ *      level = level x e^(-elapsed time / window)
+ *              + contested blocks / (WINDOW_FILLS x limit) / GV_TOLERATED_SHARE
  *
- *      level += contested blocks / limit - GV_TOLERATED_SHARE x elapsed time / fill time
+ * At the example engine (admission.h) the window is 30 s. A miss of 500 blocks adds 500 / 7,500 /
+ * 0.15 = 0.44, so three in quick succession raise the level above 1. While sessions rotate, their
+ * hits count too. Two a second keep the level at 27, from where it takes 99 s to fall to 1. So
+ * admission outlasts a gap in the queue, and the longer the more it saves.
  *
- * The fill time is that of prefilling the whole limit, 20 s at the example engine (admission.h).
- * There, a miss of 500 blocks counts three times (swap_accounting.c) and adds 1,500 / 5,000 = 0.3,
- * while 0.15 drains in 20 s. So four such misses within 20 s raise the level from 0 to above 1.
+ * Above 1, one trial after another checks that the limit of the working set prevents misses.
  */
 #include "routing/admission/admission_internal.h"
 
 #include "grapevine/base/decay.h"
 #include <math.h>
 
-/* Requests wait for memory above a contention of 1. The level may rise to this, so that a short gap
- * in the queue does not switch admission off: draining from 2 to 1 takes 133 s at the example
- * engine. */
-#define CONTENTION_MAX 2.0
+/* In a shorter window, a burst of misses would start a queue that costs more than it saves. */
+#define WINDOW_FILLS 1.5
 /* A slow decode step on a GPU. The measured TPOT also includes the prefills of other requests, so
  * without this bound, thrashing would make turns seem too slow to protect. */
 #define STEP_MAX_MS 40.0
@@ -63,13 +63,10 @@ void gv_contention_back_off(const struct gv_swapper *swapper, uint32_t worker, u
  * limit is added as misses. With a limit of 5,000 blocks, and 6,000 of 10,000 such blocks missed,
  * it is (6,000 + 10,000) / (10,000 + 10,000) = 0.8. The trial then fails if more than 0.75 x 0.8 =
  * 60 % of the judged blocks missed. */
-static bool has_trial_failed(const struct gv_swap_trial *trial, double judged, double limit,
-                             uint32_t ranks)
+static bool has_trial_failed(const struct gv_swap_trial *trial, double judged, double limit)
 {
     double unqueued_miss_rate = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
-    /* If the engine chooses among ranks, queueing helps only the turns that reach their own. */
-    double least_gain = (1 - FAILED_MISS_RATIO) / fmax(ranks, 1);
-    return trial->within_missed > (1 - least_gain) * unqueued_miss_rate * judged;
+    return trial->within_missed > FAILED_MISS_RATIO * unqueued_miss_rate * judged;
 }
 
 /* Add the traffic to the trial. If that completes it, judge it and begin the next one. */
@@ -99,8 +96,7 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
         if (trial->within <= TRIAL_LIMITS * limit) {
             return;
         }
-        uint32_t ranks = gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count;
-        bool has_failed = has_trial_failed(trial, judged, limit, ranks);
+        bool has_failed = has_trial_failed(trial, judged, limit);
         /* If the last trial passed, queueing does help here, and the cache has more likely shrunk.
          * So the first failure is forgiven, which gives the size estimate time to follow. A backoff
          * after a trial of 100 s lasts about 800 s, and twice as long after each further failure in
@@ -159,27 +155,35 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     double limit = (double)gv_working_set_bounds(swapper, worker, wall_ms).limit;
-    double elapsed_ms = fmax((double)wall_ms - (double)state->averaged_at_ms, 0);
     double fill_ms = limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
-    double drained = GV_TOLERATED_SHARE * elapsed_ms / fill_ms;
-    double level = fmax(gv_contention_of(swapper->load, worker) - drained, 0);
-    if (is_turn_quick(swapper, worker, fill_ms)) {
-        level += (double)added[GV_TRAFFIC_CONTESTED] / limit;
-    }
+    double kept =
+        gv_decay_by_time(state->averaged_at_ms, wall_ms, (uint64_t)(WINDOW_FILLS * fill_ms) + 1);
+    double contested =
+        is_turn_quick(swapper, worker, fill_ms) ? (double)added[GV_TRAFFIC_CONTESTED] : 0;
+    double level =
+        gv_decay(state->contention, kept, contested / (WINDOW_FILLS * limit) / GV_TOLERATED_SHARE);
     level = fmax(level, rank_running_share(swapper, worker, limit));
+    /* Short requests have a smaller share under contention. If what they took before still counted,
+     * even the shortest would be queued for a minute. */
+    if (level > 1 && state->contention <= 1) {
+        state->passing_share = 0;
+    }
     run_trial(swapper, worker, added, wall_ms);
     if (gv_tries_now(swapper->tries, wall_ms) < gv_swap_backoff_until(swapper->load, worker)) {
         level = 0;
     } else {
         atomic_store(&state->backoff_until, 0);
     }
-    atomic_store_explicit(&state->contention, fmin(level, CONTENTION_MAX), memory_order_relaxed);
+    atomic_store_explicit(&state->contention, level, memory_order_relaxed);
 }
 
+/* Levels of 0, 1 and 27 give 0, 1 and 1.93. So in a mean, one calm worker outweighs one that
+ * thrashes. */
 double gv_contention_of(struct gv_load_table *load, uint32_t worker)
 {
-    return atomic_load_explicit(&gv_load_swap_state(load, worker)->contention,
-                                memory_order_relaxed);
+    double level =
+        atomic_load_explicit(&gv_load_swap_state(load, worker)->contention, memory_order_relaxed);
+    return 2 * level / (1 + level);
 }
 
 bool gv_swap_is_size_binding(struct gv_load_table *load, uint32_t worker)

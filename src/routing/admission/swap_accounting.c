@@ -4,10 +4,6 @@
 #include "routing/admission/admission_internal.h"
 #include "routing/placement/counting.h"
 
-/* A miss counts this many times for the contention. It becomes known only with its response, and by
- * then further misses are queued in the engine. */
-#define MISS_WEIGHT 3.0
-
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {
     if (blocks > 0) {
@@ -16,13 +12,12 @@ static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint6
 }
 
 /* Count a history as contested that is still cached only because requests wait. Without this,
- * contention would drain away as soon as admission prevents the misses. A document counts a third,
- * so that hits on shared prefixes do not keep a queue alive. */
+ * the contention would end as soon as admission prevents the misses. */
 static void add_protected_history(const struct gv_swapper *swapper,
                                   const struct gv_session_history *history)
 {
     add_traffic(gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
-                history->is_document ? history->blocks / 3 : history->blocks);
+                history->blocks);
 }
 
 static void add_reused(struct gv_swap_state *state, const struct gv_session_history *history)
@@ -145,9 +140,8 @@ static bool will_miss(const struct gv_swapper *swapper, const struct gv_decision
                GV_TIER_DEVICE;
 }
 
-/* A foreseen miss counts like a confirmed one, or as all the blocks beyond the limit if that is
- * more, since those will miss too. A history of 500 blocks at a pressure of 7,000 and a limit of
- * 5,000 counts max(3 x 500, 2,000) = 2,000 blocks. */
+/* A foreseen miss counts as all the blocks beyond the limit, if these are more, since they will
+ * miss too. A history of 500 blocks at a pressure of 7,000 and a limit of 5,000 counts 2,000. */
 static void add_foreseen_miss(const struct gv_swapper *swapper,
                               const struct gv_reservation *reservation)
 {
@@ -155,9 +149,9 @@ static void add_foreseen_miss(const struct gv_swapper *swapper,
     struct gv_working_set set =
         gv_working_set_bounds(swapper, history->worker, reservation->wall_ms);
     if (will_miss(swapper, &reservation->decision, set)) {
-        double excess = (double)(history->pressure_blocks - set.limit);
-        add_traffic(gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
-                    (uint64_t)fmax(MISS_WEIGHT * history->blocks, excess));
+        add_traffic(
+            gv_load_swap_state(swapper->load, history->worker), GV_TRAFFIC_CONTESTED,
+            (uint64_t)fmax(history->blocks, (double)(history->pressure_blocks - set.limit)));
     }
 }
 
@@ -234,12 +228,7 @@ static bool is_contested(const struct gv_swapper *swapper, const struct gv_plan 
            !was_used_since_sent(swapper, &plan->legs[0], reservation);
 }
 
-/* Set what a miss would add to the contention, and whether the outcome counts for the trial.
- *
- *      contested blocks = MISS_WEIGHT x lost share of the history x weight in blocks
- *
- * A history of 500 blocks that is lost entirely adds 3 x 500 = 1,500 blocks. If it returned quickly
- * to a set that is 1,000 blocks above its limit, its weight is 1,000, and it adds 3,000. */
+/* Set what a miss would add to the contention, and whether the outcome counts for the trial. */
 static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan *plan,
                           const struct gv_reservation *reservation,
                           const struct gv_placement_answer *answer, struct gv_working_set set,
@@ -250,25 +239,25 @@ static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan
     double cached = (double)answer->cached_tokens / fmax((double)answer->prompt_tokens, 1) *
                     plan->legs[0].count;
     double lost = outcome->blocks - fmax(cached - outcome->shared, 0);
-    double excess = (double)history->pressure_blocks - (double)set.limit;
-    /* If even a session that returns within a quarter of the horizon misses, all blocks beyond the
-     * limit will, and their responses are still queued in the engine. So it weighs as much as that
-     * excess, unless overlapping turns inflate the excess. */
-    bool stands_for_excess = outcome->blocks > 0 && !history->is_document &&
-                             4 * history->pause_s < set.horizon_s &&
-                             gv_overlap_of(swapper->load, history->worker) < 1 / GV_OVERLAP_TURNS;
-    outcome->weight = (uint32_t)fmax(outcome->blocks, stands_for_excess ? excess : 0);
+    bool is_overfull = history->pressure_blocks > set.limit;
     if (lost >= 1 && history->pause_s <= set.horizon_s &&
         is_contested(swapper, plan, reservation, set.limit)) {
-        outcome->contested = (uint32_t)(MISS_WEIGHT * lost * outcome->weight / outcome->blocks);
+        /* If even a session that returns within a quarter of the horizon misses, all blocks beyond
+         * the limit will, and their responses are still queued in the engine. So it counts as that
+         * excess, unless overlapping turns inflate the excess. */
+        bool stands_for_excess =
+            !history->is_document && 4 * history->pause_s < set.horizon_s &&
+            gv_overlap_of(swapper->load, history->worker) < 1 / GV_OVERLAP_TURNS;
+        double excess = stands_for_excess ? (double)(history->pressure_blocks - set.limit) : 0;
+        outcome->contested = (uint32_t)fmax(lost, lost / outcome->blocks * excess);
     }
     bool has_returned = history->is_counted && !decision->hold.is_partitioned;
     /* A miss during a probe beyond the estimated size shows that the probe went too far, and not
      * that queueing is useless. So it does not count for the trial. */
     outcome->is_within =
-        has_returned && excess <= 0 &&
+        has_returned && !is_overfull &&
         history->pressure_blocks <= gv_tries_worker_capacity(swapper->tries, history->worker);
-    outcome->is_beyond = has_returned && excess > 0 && !history->is_protected;
+    outcome->is_beyond = has_returned && is_overfull && !history->is_protected;
     outcome->is_predicted =
         surely_cached_blocks(plan, decision, swapper->block_bytes) > outcome->shared;
 }

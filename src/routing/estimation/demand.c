@@ -260,7 +260,7 @@ static void add_cache(struct row *row, const struct gv_demand_sources *sources,
     GV_EACH_WITH_RANKS(worker, at)
     {
         sessions += gv_mean_sessions_of(load, at->index);
-        /* Contention is a multiple of the cache, of which a rank has its part. */
+        /* A worker with ranks has their mean contention. */
         sample->contention +=
             gv_contention_of(load, at->index) / (at == worker ? 1 : worker->rank_count);
         is_size_binding |= at->rank_count == 0 && gv_swap_is_size_binding(load, at->index);

@@ -149,7 +149,7 @@ static void contention_and_the_measured_size_and_speed_outlast_the_downtime(void
     load = after->state.swapper.load;
     (void)gv_swap_review(&after->state.swapper, 1, after->wall_ms, &(struct gv_swap_record){0});
     struct gv_load_prompts restored = gv_load_own_prompts(load, 1);
-    CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(load, 1), 1.5, 0);
+    CU_ASSERT_DOUBLE_EQUAL(gv_load_swap_state(load, 1)->contention, 1.5, 0);
     CU_ASSERT_EQUAL(gv_engine_cache_size(gv_load_cache(load, 1), 800, true).level, size.level);
     CU_ASSERT_EQUAL(gv_engine_cache_usable(gv_load_cache(load, 1), 80000, true), limit);
     CU_ASSERT_EQUAL(restored.tokens, sums.tokens);

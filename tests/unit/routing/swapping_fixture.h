@@ -46,9 +46,9 @@ static inline void set_speed(uint32_t worker, double block_ms)
                                             .is_sized = true});
 }
 
-static inline void set_contention(uint32_t worker, double contention)
+static inline void set_contention(uint32_t worker, double level)
 {
-    gv_load_swap_state(node.placement.load, worker)->contention = contention;
+    gv_load_swap_state(node.placement.load, worker)->contention = level;
 }
 
 /* The workers list `model`; with NULL they serve any. They have thrashed a moment ago. */

@@ -36,8 +36,8 @@ static double contention_after(uint32_t blocks, uint32_t pause_s, uint32_t cache
     double contention = gv_contention_of(swapper.load, 0);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone),
                     contention > 1 ? GV_HOLD_MEMORY : GV_HOLD_NONE);
-    review_after(UINT64_C(30000) * HORIZON_S);
-    CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0), 0);
+    review_after(UINT64_C(60000) * HORIZON_S);
+    CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(swapper.load, 0), 0, 0.01);
     close_node(&node);
     return contention;
 }
@@ -155,12 +155,31 @@ static void the_contested_blocks_of_other_nodes_count(void)
 {
     struct gv_swap_record known = {.traffic = {[GV_TRAFFIC_SENT] = 1}};
     struct gv_swap_record record = {
-        .traffic = {[GV_TRAFFIC_SENT] = 2, [GV_TRAFFIC_CONTESTED] = LIMIT}};
+        .traffic = {[GV_TRAFFIC_SENT] = 2, [GV_TRAFFIC_CONTESTED] = LIMIT * 225 / 1000}};
     begin_calm(1);
     gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
     review_after(1000);
-    CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(swapper.load, 0), 1, 0.001);
+    CU_ASSERT_DOUBLE_EQUAL(gv_contention_of(swapper.load, 0), 1, 0.01);
     close_node(&node);
+}
+
+/* The cache fills in 19.4 s, and 0.225 of the limit are a level of 1. */
+static void contention_outlasts_a_gap_the_longer_the_more_was_contested(void)
+{
+    for (uint32_t times = 2; times <= 32; times *= 2) {
+        struct gv_swap_record known = {.traffic = {[GV_TRAFFIC_SENT] = 1}};
+        struct gv_swap_record record = {
+            .traffic = {[GV_TRAFFIC_SENT] = 2, [GV_TRAFFIC_CONTESTED] = times * LIMIT * 225 / 1000}};
+        uint32_t seconds = 0;
+        begin_calm(1);
+        gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
+        for (review_after(1000); gv_contention_of(swapper.load, 0) > 1; review_after(1000)) {
+            GV_ASSERT_THAT(gv_contention_of(swapper.load, 0), <, 2);
+            seconds += 1;
+        }
+        CU_ASSERT_DOUBLE_EQUAL(seconds, 1.5 * 19.4 * log(times), 1);
+        close_node(&node);
+    }
 }
 
 static void one_thrashing_worker_of_three_makes_nobody_wait(void)
@@ -169,9 +188,9 @@ static void one_thrashing_worker_of_three_makes_nobody_wait(void)
     for (uint32_t i = 0; i < 3; i++) {
         give(i, i + 1, CAPACITY);
     }
-    set_contention(0, 2);
+    set_contention(0, 1000);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
-    set_contention(1, 2);
+    set_contention(1, 4);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_MEMORY);
     close_node(&node);
 }
@@ -231,6 +250,22 @@ static void short_requests_of_any_size_get_a_bounded_share(void)
         GV_ASSERT_THAT(passed_ms, <=, 0.15 * (count * gap_ms + 60000));
         close_node(&node);
     }
+}
+
+static void what_short_requests_took_before_contention_does_not_count_under_it(void)
+{
+    struct gv_swap_record known = {.traffic = {[GV_TRAFFIC_SENT] = 1}};
+    struct gv_swap_record record = {
+        .traffic = {[GV_TRAFFIC_SENT] = 2, [GV_TRAFFIC_PASSED] = UINT64_C(2) * LIMIT}};
+    begin_calm(1);
+    for (int round = 0; round < 2; round++) {
+        gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
+        review_after(1000);
+        CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0) > 1, round == 1);
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 2, 0, behind), GV_HOLD_NONE);
+        record.traffic[GV_TRAFFIC_CONTESTED] = LIMIT;
+    }
+    close_node(&node);
 }
 
 static void shared_prefixes_count_once_in_any_order(void)
@@ -365,10 +400,12 @@ GV_SUITE("routing/contention",
          GV_CASE(documents_are_protected_unless_others_read_them_too),
          GV_CASE(a_document_is_suspended_like_a_history_but_a_system_prompt_is_not),
          GV_CASE(the_contested_blocks_of_other_nodes_count),
+         GV_CASE(contention_outlasts_a_gap_the_longer_the_more_was_contested),
          GV_CASE(one_thrashing_worker_of_three_makes_nobody_wait),
          GV_CASE(a_whole_cache_of_queued_prefills_is_no_evidence_of_misses),
          GV_CASE(an_idle_session_counts_for_twice_the_mean_pause_up_to_the_horizon),
          GV_CASE(short_requests_of_any_size_get_a_bounded_share),
+         GV_CASE(what_short_requests_took_before_contention_does_not_count_under_it),
          GV_CASE(shared_prefixes_count_once_in_any_order),
          GV_CASE(overlapping_turns_count_their_history_once),
          GV_CASE(a_few_overlapping_turns_among_single_prompts_leave_the_wait),

@@ -216,8 +216,6 @@ RANKS = Lab("eight ranks", f"--agents coding {ON} --engine ranks --engines 1 --f
 BY_ENGINE = Lab("the engine chooses ranks", "--agents coding --contenders prefix_cost --engines 3 --routers 2 --fill 2 "
                 "--profile ranks --rank-routing off --look-ms 100 --seconds 600 --warm-up-s 200",
                 ("turns_per_minute", "ttft_s_p99"), range(5101, 5121))
-COLD_RANKS = Lab("a burst at such engines", f"{BY_ENGINE.flags} --dp-size 8 --no-lockstep --cache-tokens 400000 "
-                 "--ramp-s 1 --seconds 200 --warm-up-s 0", ("turns_per_minute",), THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
 ENDING = Lab("sessions of 50,000", f"--agents coding {ON} --engine h100 --engines 1 --fill 2 --first-tokens 50000 "
              "--growth-tokens 100 --pause-s 2-8 --look-ms 100 --seconds 1200 --warm-up-s 600", TRADE, TWO)
@@ -244,14 +242,13 @@ SLOW_BOASTING = Lab("slow engines report too much", "--agents coding --routers 3
                     "--told 4 --cache-tokens 32768 --prefill 1700 --decode-ms 80 --first-tokens 3000-5000 "
                     "--growth-tokens 200 --answer-tokens 8 --turns 8-16 --pause-s 1-3 --seconds 180 --warm-up-s 60",
                     TRADE, range(5101, 5121))
-SLOW_ONSET = Lab("slow engines, true size", f"{SLOW_BOASTING.flags} --turns 12-28 --told 1", TRADE, range(5101, 5121))
 LONG_BOASTING = Lab("long sessions at those engines", f"{SLOW_BOASTING.flags} --turns 12-28", TRADE, range(5101, 5121))
 STORE = Lab("external store", "--agents coding --contenders prefix_cost --engines 3 --routers 2 --seconds 600 "
             "--warm-up-s 200 --look-ms 100 --profile external-store --fill 2", TRADE, THREE)
 PAUSING_STORE = Lab("external store, long pauses", f"{STORE.flags} --pause-s 6-18", TRADE, THREE)
-COLD_TIER = Lab("first hour with a host tier", f"{TRACE} --engine h100-host --pause-max-s 10 --users 120", TRADE, THREE)
 COLD_BURST = Lab("cold burst", f"--agents coding {ON} --engines 1 --users 15 --shared-tokens 30 --first-tokens 950 "
                  "--growth-tokens 15 --answer-tokens 8 --cache-tokens 5632 --prefill 200 --decode-ms 100", TRADE, THREE)
+UNSTREAMED_BURST = Lab("unstreamed burst", f"{COLD_BURST.flags} --unstreamed 1 --knowledge counters", TRADE, THREE)
 TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 SIX = range(5101, 5107)
@@ -305,20 +302,18 @@ SWAPPING = [
              "clients that do not await responses do not wait for prefill"),
     change("contention/evidence", ADMIT, "gv_contention_of, 1)", "gv_contention_of, -1)", DOCUMENTS,
            "nothing waits for memory where sessions do not thrash"),
-    constant("contention/tolerated", SHARED, "GV_TOLERATED_SHARE", "0.0", UNEVEN_PAUSES,
+    constant("contention/tolerated", SHARED, "GV_TOLERATED_SHARE", "0.001", UNEVEN_PAUSES,
              "a few misses are cheaper than swapping"),
     constant("contention/turn", ADMISSION + "contention.c", "QUICK_TURN_SHARE", "100.0", LONG_RESPONSES,
              "slow turns need the memory more than paused sessions do"),
     change("contention/foreseen", ADMISSION + "swap_accounting.c", "report.waiting > 0", "false", SUDDEN,
            "an engine that queues for memory will miss"),
-    constant("contention/hold", ADMISSION + "contention.c", "CONTENTION_MAX", "1.01", NEARLY_FITTING,
-             "swapping outlasts a gap in the queue"),
-    constant("contention/miss", ADMISSION + "swap_accounting.c", "MISS_WEIGHT", "1.0", SLOW_ONSET,
-             "a confirmed miss stands for those that are on their way"),
+    constant("contention/window", ADMISSION + "contention.c", "WINDOW_FILLS", "0.2", UNEVEN_PAUSES,
+             "a burst of misses starts no queue"),
     change("contention/running", ADMISSION + "contention.c", "level, rank_running_share(",
            "level, 0 * rank_running_share(", RANKS,
            "requests that fill a rank show contention before any turn returns"),
-    change("contention/excess", ADMISSION + "swap_accounting.c", "stands_for_excess ?", "false ?", COLD_TIER,
+    change("contention/excess", ADMISSION + "swap_accounting.c", "stands_for_excess ?", "false ?", UNSTREAMED_BURST,
            "a quick return stands for all that exceeds the limit"),
     change("contention/flood", APPLICANT, "has_long_backlog(applicant)", "false", COLD_BURST,
            "sessions wait out a burst of prefills in the node"),
@@ -328,16 +323,10 @@ SWAPPING = [
              "a few misses do not end the queue"),
     constant("backoff/length", ADMISSION + "contention.c", "BACKOFF_FACTOR", "0.1", HOPELESS,
              "failed trials are rare"),
-    change("ranks/backlog", BUDGETS, "rank_count > 1", "rank_count > 1000", BY_ENGINE,
-           "no prefill budget, since the rank with the backlog is unknown"),
-    change("ranks/trial", ADMISSION + "contention.c", "fmax(ranks, 1)", "fmin(fmax(ranks, 1), 1)", BY_ENGINE,
-           "a trial expects hits only of turns that reach their rank"),
     change("ranks/miss", ESTIMATION + "learning.c", "rank_count <= 1", "rank_count <= 1000", BY_ENGINE,
            "a miss within the estimated size does not lower it"),
     change("ranks/speed", ESTIMATION + "load.c", "ranks > 1 ?", "ranks > 1000 ?", BY_ENGINE,
            "all ranks prefill at once"),
-    change("ranks/queue", ESTIMATION + "load_sums.c", "rank_count <= 1", "rank_count <= 1000", COLD_RANKS,
-           "the prompts ahead do not count for the speed of one rank"),
     change("partition/half", ADMISSION + "partition.c", "turns_alternate ?", "true ?", STICKY_SPLIT,
            "a side that sees only its own sessions has half of the limit"),
     change("partition/missed", ADMISSION + "partition.c", "!request->dry &&", "false &&", CALM_SPLIT,

@@ -27,10 +27,10 @@
  * history is contested if its session returns within the horizon and it was evicted, or if it was
  * kept only because others wait. The engine confirms an eviction (outcomes.h), or makes it certain
  * by queueing for memory. The limit applies while contested histories exceed a small share of what
- * the engines can prefill, by a whole cache in sum, and while a turn takes less time than the
- * prefill of that cache. If histories then miss nearly as often within the limit as beyond it, the
- * size is not the cause, and admission backs off from that worker. At data-parallel ranks, running
- * requests that fill the cache are evidence too.
+ * the engines can prefill, and while a turn takes less time than the prefill of a whole cache. If
+ * histories then miss nearly as often within the limit as beyond it, the size is not the cause, and
+ * admission backs off from that worker. At data-parallel ranks, running requests that fill the
+ * cache are evidence too.
  *
  * Suspension (applicant.c). A session that returns to a set above its limit no longer counts, and
  * joins the queue. So the cluster chooses the victim, and the engine's LRU order follows by itself.
@@ -133,7 +133,7 @@ struct gv_swap_state {
     /* A session that is idle for longer has probably ended; 0: the horizon applies. */
     _Atomic uint32_t learned_retention_s;
     _Atomic uint32_t grain_s;  /* gv_tries_grain_s() */
-    _Atomic double contention; /* gv_contention_of() */
+    _Atomic double contention; /* the level of contention.c */
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
     double recent_computed, recent_reused, recent_idle; /* decaying sums of the traffic */
@@ -193,8 +193,8 @@ double gv_passing_share_of(struct gv_load_table *load, uint32_t worker);
  * earlier turn running there. */
 double gv_overlap_of(struct gv_load_table *load, uint32_t worker);
 
-/** How much sessions compete for the worker's cache: its recent contested blocks as a multiple of
- * the limit, from 0 to 2. Above 1, the worker thrashes, or would without admission. */
+/** How much sessions compete for the worker's cache, from 0 to below 2. Above 1, the worker
+ * thrashes, or would without admission. */
 double gv_contention_of(struct gv_load_table *load, uint32_t worker);
 
 /** The stamp until which nothing is queued for the worker's memory, because that has not reduced

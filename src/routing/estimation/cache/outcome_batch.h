@@ -10,7 +10,6 @@ struct gv_cache_outcome {
     uint32_t shared;                      /* before those, which other prompts keep cached */
     uint32_t hit_distance, miss_distance; /* a lower and an upper bound of their stack distance */
     uint32_t contested;                   /* what a miss adds to GV_TRAFFIC_CONTESTED */
-    uint32_t weight;   /* what it adds to the traffic within or beyond the limit */
     uint32_t first_at; /* the stamp of its first token, before which the engine looked it up */
     bool is_expected;  /* eviction would be the cause of a miss */
     bool is_predicted; /* GV_TRAFFIC_COMPUTED has counted on a hit */

@@ -12,7 +12,7 @@
 static void count_traffic(struct cell *cell, const struct gv_cache_outcome *outcome, bool is_miss)
 {
     _Atomic uint64_t *traffic = cell->swap.own_traffic;
-    uint32_t blocks = outcome->is_within || outcome->is_beyond ? outcome->weight : 0;
+    uint32_t blocks = outcome->is_within || outcome->is_beyond ? outcome->blocks : 0;
     atomic_fetch_add(&traffic[outcome->is_within ? GV_TRAFFIC_WITHIN : GV_TRAFFIC_BEYOND], blocks);
     if (is_miss) {
         atomic_fetch_add(
