@@ -98,7 +98,8 @@ def start_engine(kind: str, name: str, folder: Path, port: int, flags: list[str]
         with log.open("w") as file:
             os.dup2(file.fileno(), 1)
             os.dup2(file.fileno(), 2)
-        server.serve(PROFILES[name], folder / name, port, flags)
+        own = [flag.replace("{socket}", f"ipc://{folder}/{port}.socket") for flag in flags]
+        server.serve(PROFILES[name], folder / name, port, own)
 
     gc.freeze()  # or the collector would copy the pages of all imports into each process
     process = multiprocessing.get_context("fork").Process(target=run)
