@@ -243,7 +243,7 @@ class Sessions(unittest.TestCase):
         """The first requests of one agent."""
         sent = []
 
-        async def chat(_: Client, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes:
+        async def chat(_: Client, messages: Sequence[bytes], output_tokens: int, *session: object) -> bytes:
             sent.append((list(messages), output_tokens))
             if len(sent) == 30:
                 raise InterruptedError

@@ -3,23 +3,25 @@
 A rival is a function that starts it, and a row in RIVALS. Each function returns when requests can be sent.
 """
 
+import json
 import re
 import shlex
 import subprocess
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from launcher.cluster import Node, start_cluster
 from launcher.loopback import fetch, free_port, responds, url_of
-from launcher.process import Processes
+from launcher.process import Processes, Program
 
 from .. import load_tool_setup
 from ..routers import ROUTERS
 from ..routers import install as install_router
 from ..run import BenchmarkError
+from .fleets import dynamo
 from .fleets.engines import Engines
 from .site import Site
 from .workloads.client import DYNAMO_SESSION, SMG_SESSION, VLLM_ROUTER_SESSION
@@ -48,6 +50,30 @@ SMG_BY_SESSION = "--policy manual --assignment-mode min_group"
 DYNAMO_BY_SESSION = "--router-session-affinity-ttl-secs 600"
 # A search seeks throughput. These flags bound the tail instead.
 THUNDERAGENT_BOUNDED = "--resume-timeout-seconds 60"
+
+# These rivals run only on simulated GPUs. Their tuning may have words such as name=value, for their configuration.
+PROGRAMS, ADMISSION = "vllm-router-programs", "vllm-admission"
+TWO_TIER, NATIVE_THUNDERAGENT = "dynamo-two-tier", "dynamo-thunderagent"
+# vllm-router's guide asks for this share of the cache, and for the costs of the GPUs. These are of the profile `dense`.
+PROGRAMS_CACHE_SHARE = 0.95
+PROGRAMS_CONFIG = {
+    "global_queue": True,
+    "prefill_cost_model": {
+        "intercept_seconds": 0.0125,
+        "linear_seconds_per_1k_tokens": 0.051,
+        "quadratic_seconds_per_1k_tokens_squared": 0.00082,
+        "decode_throughput_alpha": 0.15,
+    },
+    "decode_throughput_model": {
+        "fixed_step_seconds": 0.0125,
+        "batch_step_seconds_per_request": 4.3e-5,
+        "context_step_seconds_per_token": 4.4e-8,
+    },
+}
+PROGRAM_HINTS = ("kv_retention_ttl_seconds",)  # The clients send these.
+TENANT_WEIGHTS = {"a": 4, "b": 1}
+# With this in its tuning, Dynamo queues the tenants by their weights while the engines have more tokens to prefill.
+DYNAMO_BY_WEIGHT = "prefill_busy_threshold"
 
 
 @dataclass(frozen=True, order=True)
@@ -100,6 +126,8 @@ class Routers:
     counters: Engines | None = None  # the servers that count cached tokens, unless the engines do
     session_header: str = ""  # Only routers that need it are told the sessions.
     ends_sessions: bool = False
+    program: dict[str, object] | None = None  # see Client
+    programs: list[Program] = field(default_factory=list)  # behind the URLs, for a workload that kills one
 
 
 def start_grapevine(start: Start) -> Routers:
@@ -117,7 +145,7 @@ def start_grapevine(start: Start) -> Routers:
             node.wait_until_ready()
             node.program.wait_until(partial(_knows_all, node, count, urls))
         nodes += mesh
-    return Routers([url_of(node.port) for node in nodes], nodes)
+    return Routers([url_of(node.port) for node in nodes], nodes, programs=[node.program for node in nodes])
 
 
 def _knows_all(node: Node, node_count: int, urls: list[str]) -> bool:
@@ -153,10 +181,17 @@ def start_smg(start: Start) -> Routers:
         words = [*flags.split(), *tuning.split(), *key, "--worker-urls", *engines.urls]
         router = server.start_in(group, "smg", ["-c", "from smg.cli import main; main()", *words], {})
         router.wait_until(partial(_has_workers, port, len(engines.urls), len(engines.urls) * engines.ranks))
-    return Routers(list(map(url_of, ports)), session_header=SMG_SESSION if SMG_BY_SESSION in tuning else "")
+    header = SMG_SESSION if SMG_BY_SESSION in tuning else ""
+    return Routers(list(map(url_of, ports)), session_header=header, programs=group.started[-count:])
 
 
-def start_vllm_router(start: Start) -> Routers:
+def split_tuning(tuning: str) -> tuple[list[str], dict[str, object]]:
+    """The flags, and the words of the form name=value, whose values are JSON."""
+    pairs = (word.split("=") for word in tuning.split() if "=" in word)
+    return [word for word in tuning.split() if "=" not in word], {name: json.loads(value) for name, value in pairs}
+
+
+def start_vllm_router(start: Start, *more: str) -> Routers:
     """Its manual recommends hashing session ids for conversations. Several of them agree by that hash alone."""
     engines = start.engines
     ports = [free_port() for _ in range(start.contender.routers)]
@@ -164,12 +199,58 @@ def start_vllm_router(start: Start) -> Routers:
     for port in ports:
         flags = f"""--policy consistent_hash --log-level error --worker-startup-check-interval 1 --host 127.0.0.1
             --port {port} --prometheus-host 127.0.0.1 --prometheus-port {free_port()}
-            --intra-node-data-parallel-size {engines.ranks} {start.contender.tuning}"""
-        router = start.group.start(
-            *install_router(VLLM_ROUTER), *flags.split(), "--worker-urls", *engines.urls, name="vllm-router"
-        )
+            --intra-node-data-parallel-size {engines.ranks}"""
+        words = [*flags.split(), *split_tuning(start.contender.tuning)[0], *more, "--worker-urls", *engines.urls]
+        router = start.group.start(*install_router(VLLM_ROUTER), *words)
         router.wait_until(partial(_has_workers, port, len(engines.urls) * engines.ranks))
-    return Routers(list(map(url_of, ports)), session_header=VLLM_ROUTER_SESSION)
+    programs = start.group.started[-len(ports) :]
+    return Routers(list(map(url_of, ports)), session_header=VLLM_ROUTER_SESSION, programs=programs)
+
+
+def start_programs(start: Start) -> Routers:
+    """Its log has a line for each program that it admits or pauses."""
+    capacity = {"token_capacity_per_dp_rank": int(start.engines.kv_tokens * PROGRAMS_CACHE_SHARE)}
+    config = PROGRAMS_CONFIG | capacity | split_tuning(start.contender.tuning)[1]
+    hints = {name: config.pop(name) for name in PROGRAM_HINTS if name in config}
+    flags = ("--log-level", "info", "--enable-program-scheduling", "--program-scheduling-config-json")
+    return replace(start_vllm_router(start, *flags, json.dumps(config)), program=hints)
+
+
+def dynamo_policy(contender: Contender) -> dict[str, object]:
+    """The content of --router-policy-config."""
+    parameters = split_tuning(contender.tuning)[1]
+    policy: dict[str, object] = {}
+    if (busy := parameters.pop(DYNAMO_BY_WEIGHT, None)) is not None:
+        each = {"cache_bucket": "all", DYNAMO_BY_WEIGHT: busy}
+        policy["policy_classes"] = [
+            {"name": f"of-{name}", "policy_family": name, "quantum": 1024 * weight, **each}
+            for name, weight in TENANT_WEIGHTS.items()
+        ]
+        policy |= {"default_policy_family": "b", "uncached_isl_buckets": [{"min_tokens": 0, "bucket": "all"}]}
+    kind = "dynamo-two-tier-cost-fn"
+    if contender.name == NATIVE_THUNDERAGENT:
+        policy["request_classifier"] = {"type": "thunderagent", "parameters": parameters}
+        kind, parameters = "thunderagent", {}
+    instance = {"name": kind, "type": kind, "parameters": parameters}
+    return policy | {"worker_selection": {"aggregated": kind, "instances": [instance]}}
+
+
+def start_dynamo_policy(start: Start, *flags: str) -> Routers:
+    """Its log has the overlap of each request, and the programs that ThunderAgent has paused."""
+    engines, file = start.engines, start.group.folder / "policy.yaml"
+    file.write_text(json.dumps(dynamo_policy(start.contender)))
+    variables = dynamo.VARIABLES | {"DYN_LOG": "info,thunderagent=debug"}
+    server = start.site.server(dynamo.install(), dynamo.MODULES, variables)
+    stack = dynamo.Dynamo(server, start.group, engines.tokenizer, engines.kv_tokens, block_tokens=0)
+    words = ("--router-policy-config", str(file), *flags, *split_tuning(start.contender.tuning)[0])
+    events = dict(zip(engines.urls, engines.events, strict=True))
+    frontends = stack.start_on_vllm(events, engines.model, start.contender.routers, *words)
+    return Routers([url_of(each.port) for each in frontends], programs=[each.process for each in frontends])
+
+
+def start_native_thunderagent(start: Start) -> Routers:
+    flags = ("--router-session-affinity-ttl-secs", "1800", "--router-session-affinity-mode", "soft")
+    return replace(start_dynamo_policy(start, *flags), session_header=DYNAMO_SESSION, ends_sessions=True)
 
 
 def start_dynamo(start: Start) -> Routers:
@@ -190,6 +271,10 @@ RIVALS: dict[str, tuple[str, Callable[[Start], Routers]]] = {
     "vllm-router": ("vllm-router", start_vllm_router),
     "dynamo": ("Dynamo KV router", start_dynamo),
     "thunderagent": ("ThunderAgent", start_thunderagent),
+    PROGRAMS: ("vllm-router with program scheduling", start_programs),
+    ADMISSION: ("vllm-router with vLLM's cache-aware admission", start_vllm_router),
+    TWO_TIER: ("Dynamo with its two-tier policy", start_dynamo_policy),
+    NATIVE_THUNDERAGENT: ("Dynamo with ThunderAgent", start_native_thunderagent),
 }
 OF_DYNAMO = ("dynamo", "thunderagent")  # They take no URLs, and start Dynamo's mockers themselves.
 
@@ -198,8 +283,10 @@ def install(contender: Contender) -> None:
     source = contender.name.partition("@")[2]
     if contender.name == "smg":
         load_tool_setup.install(SMG)
-    elif contender.name == "vllm-router":
+    elif contender.name in ("vllm-router", PROGRAMS, ADMISSION):
         install_router(VLLM_ROUTER)
+    elif contender.name in (TWO_TIER, NATIVE_THUNDERAGENT):
+        dynamo.install()
     elif (program := contender.program) and not program.exists():
         if not RELEASE.fullmatch(source):
             raise BenchmarkError(f"there is no {program}. Name a release such as 0.6.0, or a folder of binaries.")

@@ -169,9 +169,9 @@ class Runner:
         count()
         gpus = fleet.read_gpus(engines)
         cached, prompts = (after - before for before, after in zip(*counts[-2:], strict=True))
-        # With its default flags, vLLM reports no cached tokens in its responses.
+        # With its default flags, vLLM reports no cached tokens in its responses. Dynamo reports its own estimate.
         name, figures = next(iter(record.players.items()))
-        if not figures.cached_share and prompts > 0:
+        if (engines.events or not figures.cached_share) and prompts > 0:
             record.players[name] = replace(figures, cached_share=cached / prompts)
         version = output_of(point.contender.program or self.site.binaries / "grapevine", "--version").partition("\n")[0]
         validity = Validity.between(gpus_before, gpus) if gpus_before and gpus else None

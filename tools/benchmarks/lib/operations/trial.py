@@ -56,9 +56,11 @@ class _Trial(Client):
     def _now(self) -> float:
         return time.monotonic() - self._event_at
 
-    async def chat(self, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes | None:
+    async def chat(
+        self, messages: Sequence[bytes], output_tokens: int, session: str = "", is_last: bool = False
+    ) -> bytes | None:
         self.ports, number = self._fleet.ports(), len(self.requests)
-        text = await super().chat(messages, output_tokens, session)
+        text = await super().chat(messages, output_tokens, session, is_last)
         exchange, sent = self.requests[number], self._sent_tokens.get(session, 0)
         self._sent_tokens[session] = max(sent, exchange.prompt_tokens)
         if self._now() >= 0 and exchange.failure:

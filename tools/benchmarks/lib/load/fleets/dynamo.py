@@ -83,13 +83,13 @@ class Frontend:
     process: Program
     port: int
 
-    def wait(self, rank_count: int) -> int:
+    def wait(self, rank_count: int, model: str = MODEL) -> int:
         """Wait until it lists so many ranks, which are those of all namespaces. Returns its port."""
 
         def is_ready() -> bool:
             instances = json.loads(ask(self.port, "/health") or "{}").get("instances", [])
             count = sum(instance["endpoint"].startswith("worker_kv_query_source") for instance in instances)
-            return count == rank_count and f'"{MODEL}"' in (ask(self.port, "/v1/models") or "")
+            return count == rank_count and f'"{model}"' in (ask(self.port, "/v1/models") or "")
 
         self.process.wait_until(is_ready)
         return self.port
@@ -102,11 +102,15 @@ class Dynamo:
     model: Path  # its folder
     engine_tokens: int  # of the KV memory of each mocker
     block_tokens: int
-    timing: tuple[object, ...]  # flags of the mockers
+    timing: tuple[object, ...] = ()  # flags of the mockers
 
     def _variables(self, namespace: str) -> dict[str, str]:
         folder = self.group.folder
         return VARIABLES | {"DYN_FILE_KV": f"{folder}/discovery", "DYN_NAMESPACE": namespace, "HOME": str(folder)}
+
+    def _start_script(self, name: str, *arguments: object) -> None:
+        python = ("env", *map("=".join, self._variables(NAMESPACE).items()), self.server.python, "-P")
+        self.group.start(*python, Path(__file__).with_name(name), *arguments)
 
     def _start(self, namespace: str, module: str, *arguments: object) -> Program:
         words = ["-m", f"dynamo.{module}", *map(str, arguments)]
@@ -134,8 +138,7 @@ class Dynamo:
         namespaces = [f"engine{number}" for number in range(ENGINE_COUNT)]
         frontends = [self._start_namespace(namespace, 1, MODEL, "round-robin") for namespace in namespaces]
         if told_factor > 1:
-            python = ("env", *map("=".join, self._variables(NAMESPACE).items()), self.server.python, "-P")
-            self.group.start(*python, Path(__file__).with_name("idle_ranks.py"), told_factor - 1, *namespaces)
+            self._start_script("idle_ranks.py", told_factor - 1, *namespaces)
         return [frontend.wait(ENGINE_COUNT * told_factor) for frontend in frontends]
 
     def start_kv_router(self, count: int, tuning: str) -> list[int]:
@@ -144,6 +147,16 @@ class Dynamo:
         frontends = [self._start_namespace(NAMESPACE, ENGINE_COUNT, MODEL, *router)]
         frontends += [self._start_frontend(NAMESPACE, *router) for _ in range(count - 1)]
         return [frontend.wait(ENGINE_COUNT) for frontend in frontends]
+
+    def start_on_vllm(self, events: dict[str, str], served: str, count: int, *flags: str) -> list[Frontend]:
+        """KV routers in front of running engines, in place of mockers. `events` has their addresses by their URLs."""
+        for url, address in events.items():
+            self._start_script("dynamo_worker.py", url, address, served, self.model, self.engine_tokens)
+        router = ["kv", *flags, *(["--router-replica-sync"] if count > 1 else [])]
+        frontends = [self._start_frontend(NAMESPACE, *router) for _ in range(count)]
+        for frontend in frontends:
+            frontend.wait(len(events), served)
+        return frontends
 
     def start_thunderagent(self, tuning: str) -> list[int]:
         """The mockers serve another name, so that no request passes the scheduler by."""

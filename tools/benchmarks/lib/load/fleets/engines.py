@@ -9,7 +9,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -58,6 +58,8 @@ class Engines:
     tokenizer: Path = Path()  # for the load tools
     dynamo: Dynamo | None = None  # of Dynamo's mockers, which its own routers reach without URLs
     ranks: int = 1  # the data-parallel ranks of each, for rivals that must be told
+    kv_tokens: int = 0  # of each, likewise
+    events: list[str] = field(default_factory=list)  # where each publishes its KV events, if it does
 
     @property
     def title(self) -> str:
@@ -105,8 +107,8 @@ class Engines:
             group.environment |= self.node_variables
             node = start_node(group, "--worker-urls", *self.urls, binary=binaries / "grapevine")
 
-            def least(field: str) -> int:
-                return min((int(worker.get(field) or 0) for worker in node.workers()), default=0)
+            def least(name: str) -> int:
+                return min((int(worker.get(name) or 0) for worker in node.workers()), default=0)
 
             with contextlib.suppress(NotReadyError):
                 node.program.wait_until(lambda: least("capacity_tokens"), CAPACITY_PATIENCE_S)

@@ -24,6 +24,13 @@ CONTEXT_TOKENS = 262_144
 REPORTED = "reported"  # Responses have their cached tokens, which takes one of these flags.
 REPORTING_FLAGS = {"vllm": "--enable-prompt-tokens-details", "sglang": "--enable-cache-report"}
 LATE, LATE_S = "late", 5  # Each prompt reaches its engine up to this much later.
+# For rivals, vLLM tells all that it can about its cache, or it admits cached requests first. Its manual advises a
+# window that spans the queue, and this one spans all agents.
+TELLING, WINDOW = "telling", "window"
+VLLM_FLAGS = {
+    TELLING: (REPORTING_FLAGS["vllm"], "--kv-events-config", '{"enable_kv_cache_events":true,"endpoint":"{socket}"}'),
+    WINDOW: ("--cache-aware-admission-window", "64"),
+}
 START_S = 1800  # tools/h100 has its own limit, and ends when an engine fails
 QUIET_S = 2  # longer than any step, so engines that compute no token for this time are idle
 # It runs once all engines are ready. The comment mark keeps an error that quotes it from passing for its output.
@@ -42,7 +49,7 @@ def _delayed(group: Processes, url: str) -> str:
 class SimulatedGpus(Fleet):
     profiles: tuple[str, ...]  # of each engine
     engine: str = DEFAULT_ENGINE
-    variant: str = ""  # REPORTED or LATE
+    variant: str = ""  # REPORTED, LATE, TELLING or WINDOW
 
     is_kept = True
 
@@ -57,8 +64,8 @@ class SimulatedGpus(Fleet):
 
     def _command(self, *flags: str) -> list[str]:
         engine = [] if self.engine == DEFAULT_ENGINE else ["--engine", self.engine]
-        engine_flags = ["--", REPORTING_FLAGS[self.engine]] if self.variant == REPORTED else []
-        return ["tools/h100", *engine, *flags, *self.profiles, *engine_flags]
+        own = {**VLLM_FLAGS, REPORTED: (REPORTING_FLAGS[self.engine],)}.get(self.variant)
+        return ["tools/h100", *engine, *flags, *self.profiles, *(["--", *own] if own else [])]
 
     def scale(self, workload: str) -> Scale:
         profile, batch = PROFILES[self.profiles[0]], Batch()
@@ -77,8 +84,13 @@ class SimulatedGpus(Fleet):
             raise BenchmarkError("the engines were stopped while they started")
         lines = re.findall(r"(?m)^\S+ (http\S+) pid=\d+ model=(\S+) ", program.text())
         urls = [_delayed(group, url) if self.variant == LATE else url for url, _ in lines]
-        ranks = PROFILES[self.profiles[0]].ranks
-        return Engines(urls, model=lines[0][1], tokenizer=Path(tokenizer[1]), ranks=ranks)
+        return self.engines_at(urls, lines[0][1], Path(tokenizer[1]))
+
+    def engines_at(self, urls: list[str], model: str, tokenizer: Path) -> Engines:
+        profile, telling = self.profiles[0], urls if self.variant == TELLING else []
+        events = [f"ipc://{tokenizer.parent}/{url.rpartition(':')[2]}.socket" for url in telling]
+        ranks, kv_tokens = PROFILES[profile].ranks, KV_TOKENS[profile]
+        return Engines(urls, model=model, tokenizer=tokenizer, ranks=ranks, kv_tokens=kv_tokens, events=events)
 
     def settle(self, site: Site, engines: Engines) -> None:
         def is_idle() -> bool:

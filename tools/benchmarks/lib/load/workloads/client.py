@@ -7,6 +7,7 @@ import re
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from ..figures import Request
 
@@ -68,17 +69,27 @@ class Client:
     model: str = MODEL
     session_header: str = ""  # names the session of each turn
     ends_sessions: bool = False
+    program: dict[str, object] | None = None  # With these hints, each turn tells vllm-router its program.
+    # With these, a session stays with one port. If that refuses it, it stays with one of these, as behind DNS.
+    spare_ports: Sequence[int] = ()
     forbids_early_end: bool = False  # for a trained model, which would stop before the limit
     target_s: float | None = None  # the TTFT that its requests are judged by; it is not sent
     requests: list[Request] = field(default_factory=list, init=False)  # with moments of time.monotonic()
 
-    async def chat(self, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes | None:
+    async def chat(
+        self, messages: Sequence[bytes], output_tokens: int, session: str = "", is_last: bool = False
+    ) -> bytes | None:
         """Returns the text of the answer, escaped for JSON; None after a failure."""
         request = Request(time.monotonic())
         self.requests.append(request)
         headers = [f"{self.session_header}: {session}"] if session and self.session_header else []
+        more = b""
+        if session and self.program is not None:
+            context = {"program_id": session, "expected_resume": not is_last, "expected_output_length": output_tokens}
+            # vLLM refuses an object there, so it goes as a string.
+            more = b',"vllm_xargs":%b' % json.dumps({"agentic_context": json.dumps(context | self.program)}).encode()
         try:
-            text = _read_answer(request, await self._post(request, messages, output_tokens, headers))
+            text = _read_answer(request, await self._post(request, messages, output_tokens, session, headers, more))
         except (OSError, ValueError) as error:
             text, request.failure = b"", repr(error)
         request.ended_at = time.monotonic()
@@ -88,17 +99,33 @@ class Client:
         """ThunderAgent keeps a session's place until this request, which reaches no engine."""
         if self.ends_sessions:
             headers = [f"{DYNAMO_SESSION}: {session}", "x-dynamo-session-final: true"]
-            await self._post(Request(time.monotonic()), [message("user", b"end")], 1, headers)
+            await self._post(Request(time.monotonic()), [message("user", b"end")], 1, session, headers)
 
-    async def _post(self, request: Request, messages: Sequence[bytes], tokens: int, headers: list[str]) -> bytes:
-        options = b'"max_tokens":%d,"stream":true,"stream_options":{"include_usage":true}' % tokens
+    async def _connect(self, request: Request, session: str) -> tuple[asyncio.Transport, _Receiver]:
+        connect = partial(asyncio.get_running_loop().create_connection, lambda: _Receiver(request), "127.0.0.1")
+        if not self.spare_ports:
+            return await connect(random.choice(self.ports))
+        draw = random.Random(session)
+        try:
+            return await connect(draw.choice(self.ports))
+        except ConnectionError:
+            return await connect(draw.choice(self.spare_ports))
+
+    async def _post(
+        self,
+        request: Request,
+        messages: Sequence[bytes],
+        tokens: int,
+        session: str,
+        headers: list[str],
+        more: bytes = b"",
+    ) -> bytes:
+        options = b'"max_tokens":%d,"stream":true,"stream_options":{"include_usage":true}%b' % (tokens, more)
         options += b',"min_tokens":%d' % tokens if self.forbids_early_end else b""
         body = b'{"model":"%b",%b,"messages":[%b]}' % (self.model.encode(), options, b",".join(messages))
         lines = ["POST /v1/chat/completions HTTP/1.1", "host: 127.0.0.1", "connection: close"]
         lines += ["content-type: application/json", f"content-length: {len(body)}", *self.headers, *headers]
-        transport, receiver = await asyncio.get_running_loop().create_connection(
-            lambda: _Receiver(request), "127.0.0.1", random.choice(self.ports)
-        )
+        transport, receiver = await self._connect(request, session)
         try:
             transport.write("\r\n".join([*lines, "", ""]).encode() + body)
             await receiver.closed.wait()

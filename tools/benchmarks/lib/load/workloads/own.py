@@ -2,13 +2,14 @@
 
 import asyncio
 import random
+import signal
 import time
 from dataclasses import replace
 from urllib.parse import urlsplit
 
 from ...run import BenchmarkError
-from ..contenders import OPERATOR_KEY
-from ..figures import quantile
+from ..contenders import OPERATOR_KEY, TENANT_WEIGHTS
+from ..figures import Figures, quantile
 from ..point import Point, Setting
 from ..store import Record
 from .client import Client
@@ -45,8 +46,12 @@ class Crowd(Workload):
         """`client` is a pattern, which itself sends nothing."""
         routers, agents = stage.routers, replace(self.agents, users=round(stage.point.load), writer=writer)
         told = replace(client, session_header=routers.session_header, ends_sessions=routers.ends_sessions)
+        told.program = routers.program
         chats = {"chats": (replace(self.chats, writer=writer), replace(client))} if self.chats else {}
         return {"turns": (agents, told), **chats}
+
+    async def _measure(self, stage: Stage, players: Players) -> dict[str, Figures]:
+        return await measure(players, stage.setting.seconds, stage.point.seed)
 
     async def _play(self, stage: Stage, players: Players) -> Record:
         async def end_warm_up() -> None:
@@ -54,7 +59,7 @@ class Crowd(Workload):
             await asyncio.to_thread(stage.on_warm)
 
         lateness_s = []
-        both = asyncio.gather(measure(players, stage.setting.seconds, stage.point.seed), end_warm_up())
+        both = asyncio.gather(self._measure(stage, players), end_warm_up())
         while not both.done():
             if stage.site.stopping.is_set():
                 both.add_done_callback(lambda done: done.exception())  # It is cancelled, which asyncio would log.
@@ -95,3 +100,44 @@ class Tenants(Crowd):
             # A third tenant would go first by its share alone, whatever its class.
             "interactive": (replace(self.chats, writer=writer), of("b", 2, "x-smg-priority: interactive")),
         }
+
+
+class Skewed(Crowd):
+    """Two tenants have half of the agents each. a reaches the first of three routers, and b the others at 2 to 1.
+
+    Late in the run the first router is killed, and a's sessions move to the others.
+    """
+
+    KILL_SHARE = 3 / 4
+    node_flags = (
+        *Crowd.node_flags,
+        *("--trust-tenant-header", "--tenant-weight", *(f"{name}={each}" for name, each in TENANT_WEIGHTS.items())),
+    )
+
+    def players(self, stage: Stage, client: Client, writer: Writer) -> Players:
+        told, (first, second, third) = super().players(stage, client, writer)["turns"][1], client.ports
+        agents = replace(self.agents, users=round(stage.point.load / 2), writer=writer)
+
+        def of(tenant: str, *ports: int) -> Client:
+            headers = (f"x-smg-tenant-id: {tenant}", f"x-dynamo-meta-policy-class: {tenant}")
+            return replace(told, ports=ports, spare_ports=(second, third), headers=headers)
+
+        return {"a": (agents, of("a", first)), "b": (agents, of("b", second, second, third))}
+
+    async def _measure(self, stage: Stage, players: Players) -> dict[str, Figures]:
+        """Only the first figures have the failures, since a record adds up those of all."""
+        began_at, seconds = time.monotonic(), stage.setting.seconds
+        warm_at, clients = began_at + seconds * WARM_UP_SHARE, {name: each for name, (_, each) in players.items()}
+
+        def phase(name: str, since: float) -> dict[str, Figures]:
+            figures = {tenant: Figures.of(each.requests, since, time.monotonic()) for tenant, each in clients.items()}
+            return {f"{tenant} {name}": replace(each, failed=0, errors={}) for tenant, each in figures.items()}
+
+        async def kill() -> dict[str, Figures]:
+            await asyncio.sleep(seconds * self.KILL_SHARE)
+            stage.routers.programs[0].send(signal.SIGKILL)
+            return phase("before", warm_at)
+
+        before, _ = await asyncio.gather(kill(), super()._measure(stage, players))
+        whole = Figures.of([each for client in clients.values() for each in client.requests], warm_at, time.monotonic())
+        return {"turns": whole, **before, **phase("after", began_at + seconds * self.KILL_SHARE)}

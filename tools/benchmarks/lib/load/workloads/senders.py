@@ -86,9 +86,9 @@ class Agents:
             session = f"{draw.getrandbits(64):x}"
             tokens = draw.randint(*self.first_tokens) * (self.large_factor if number % 5 == 4 else 1)
             history = [system, message("user", self.writer.text(draw, tokens))]
-            for _ in range(draw.randint(*self.turns)):
+            for left in reversed(range(draw.randint(*self.turns))):
                 output_tokens = _drawn(draw, self.output_tokens)
-                while (answer := await client.chat(history, output_tokens, session)) is None:
+                while (answer := await client.chat(history, output_tokens, session, not left)) is None:
                     await asyncio.sleep(AFTER_FAILURE_S)
                 question = self.writer.text(draw, _drawn(draw, self.turn_tokens))
                 history += [message("assistant", answer), message("user", question)]
