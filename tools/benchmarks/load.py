@@ -13,6 +13,7 @@ from lib.load.plan import Plan
 from lib.load.store import Store
 from lib.load.suites import calibration, suite
 from lib.load.suites import h100 as fixed
+from lib.load.suites import rivals as contest
 
 DRIVER = Driver(__doc__, "grapevine", "replay")
 
@@ -81,6 +82,34 @@ def simulator(
     chosen = [Contender(name, 3) for name in calibration.CONTENDERS]
     choice = suite.Choice(calibration.SUITE, [calibration.LOADS[name] for name in loads], chosen, range(1, 1 + runs))
     measure(choice, choice.plan(seconds, jobs=min(at_once, len(loads))), keep, again, report)
+
+
+@DRIVER.part(loads=("dense-15",), contenders=(DEFAULT,), runs=1, seconds=60)
+def rivals(
+    loads: tuple[str, ...] = tuple(contest.LOADS),
+    contenders: tuple[str, ...] = tuple(contest.VARIANTS),
+    runs: int = 3,
+    seconds: float = fixed.SECONDS,
+    at_once: int = 3,
+    keep: Path | None = None,
+    again: bool = False,
+    report: bool = False,
+    logs: Path | None = None,
+) -> None:
+    """Grapevine with its defaults beside tuned rivals: one router each, and three with skewed tenants and a kill.
+    tools/benchmarks/rivals.md has the method. --at-once fleets run side by side, and the other options are those of
+    h100. With --keep tools/benchmarks/results, --again --contenders grapevine measures only Grapevine anew."""
+    check_names("--loads", loads, list(contest.LOADS))
+    check_names("--contenders", contenders, list(contest.VARIANTS))
+    store = Store(keep / contest.SUITE.file if keep else None, takes_invalid=DRIVER.is_short)
+    choices = contest.choices(loads, contenders, runs)
+    plan = contest.plan(choices, seconds, at_once)
+    try:
+        if not report:
+            suite.measure(plan, store, again, logs)
+    finally:
+        print(contest.report(choices, plan, store.records))
+    suite.check_complete(plan.missing(store.records))
 
 
 if __name__ == "__main__":

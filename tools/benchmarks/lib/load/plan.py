@@ -67,6 +67,8 @@ class Plan:
     goal: Goal = GOAL
     # With this, a search moves only to neighbouring loads, and later seeds begin at the first one's knee.
     is_walk: bool = False
+    # With this, the points of one load run side by side, each on kept engines of its own, instead of taking turns.
+    multiplies_fleets: bool = False
 
     def tunings(self, records: Records) -> list[Tuning]:
         trials = (Tuning.trial_of(point) for point in self.points if point.contender.tuning == TUNED)

@@ -71,6 +71,7 @@ class Schedule:
         """The points of one load take turns on its kept engines."""
         running = list(self._running.values())
         in_use = {(each.pair, each.load) for each in running if self._plan.setups[each.pair].fleet.is_kept}
+        in_use = set() if self._plan.multiplies_fleets else in_use
         ready = self._plan.ready(self._store.records, [*running, *self.unmeasured], self._left_s())
         return next((point for point in ready if (point.pair, point.load) not in in_use), None)
 

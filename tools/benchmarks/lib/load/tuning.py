@@ -1,11 +1,21 @@
 """The search over a rival's documented flags.
 
 Every candidate runs with one seed, and the best two with another. The better mean wins. Reported runs have others.
+On simulated GPUs a trial takes four minutes and much CPU time, so there the first seed decides.
 """
 
 from dataclasses import dataclass, replace
 
-from .contenders import DYNAMO_BY_SESSION, SMG_BY_SESSION, THUNDERAGENT_BOUNDED
+from .contenders import (
+    ADMISSION,
+    DYNAMO_BY_SESSION,
+    DYNAMO_BY_WEIGHT,
+    NATIVE_THUNDERAGENT,
+    PROGRAMS,
+    SMG_BY_SESSION,
+    THUNDERAGENT_BOUNDED,
+    TWO_TIER,
+)
 from .point import Point
 from .store import Records
 
@@ -59,8 +69,29 @@ PUBLIC_LOADS = {
     "generated-shared-prefix": 36,
     "multi-round-qa": 6.6,
 }
+THUNDERAGENT_FULL = "scheduler_interval_seconds=1 pause_threshold=1 pause_target=0.95 resume_hysteresis=0.02"
+_RETAINED = "stats_window_size=20 kv_retention_ttl_seconds=6"  # It outlasts the agents' pauses.
+SEATS = _RETAINED + " max_active_programs_per_target={} max_segment_rounds=30"
+ON_H100 = {
+    "smg": (SMG_BY_SESSION, f"{SMG_BY_SESSION} --max-concurrent-requests 16 --queue-timeout-secs 600"),
+    ADMISSION: ("--policy sticky_least_loaded", "--policy cache_aware"),
+    PROGRAMS: (_RETAINED, SEATS.format(9)),
+    TWO_TIER: (f"{_DYNAMO_QUEUE} 0.1",),
+    NATIVE_THUNDERAGENT: (THUNDERAGENT_FULL,),
+}
+# Each of three routers schedules alone. So it takes the best tuning of one router, or a third of the caches.
+_BY_WEIGHT = f"{DYNAMO_BY_WEIGHT}=8192"
+ON_THREE_ROUTERS = {
+    PROGRAMS: (SEATS.format(9), SEATS.format(3)),
+    NATIVE_THUNDERAGENT: (
+        f"{THUNDERAGENT_FULL} {_BY_WEIGHT}",
+        f"scheduler_interval_seconds=1 pause_threshold=0.35 pause_target=0.33 resume_hysteresis=0.01 {_BY_WEIGHT}",
+    ),
+}
+H100_SEARCH = ("h100-agents", 42)
 # These workloads take the winner of one search, at twice what the caches hold. Any other has a search at each load.
 AGENT_LOADS = {"agents": ("agents", 60), "small-agents": ("small-agents", 48), "uneven-agents": ("small-agents", 48)}
+AGENT_LOADS |= dict.fromkeys(("h100-agents", "h100-agents-brief"), H100_SEARCH)
 
 
 @dataclass(frozen=True)
@@ -82,29 +113,41 @@ class Tuning:
         return self.trial.workload in PUBLIC_LOADS
 
     @property
-    def candidates(self) -> tuple[str, ...]:
-        return DEFAULTS, *(FOR_PUBLIC if self._is_public else FOR_AGENTS)[self.trial.contender.name]
+    def _is_on_h100(self) -> bool:
+        return self.trial.workload.startswith("h100-")
 
-    def _point(self, flags: str, seed: int) -> Point:
+    @property
+    def _seeds(self) -> tuple[int, ...]:
+        return SEEDS[:1] if self._is_on_h100 else SEEDS
+
+    @property
+    def candidates(self) -> tuple[str, ...]:
+        contender = self.trial.contender
+        if not self._is_on_h100:
+            return DEFAULTS, *(FOR_PUBLIC if self._is_public else FOR_AGENTS)[contender.name]
+        return (DEFAULTS, *ON_H100[contender.name]) if contender.routers == 1 else ON_THREE_ROUTERS[contender.name]
+
+    def point(self, flags: str, seed: int) -> Point:
         return replace(self.trial, contender=replace(self.trial.contender, tuning=flags), seed=seed)
 
     def _cost(self, flags: str, seed: int) -> float:
-        """Lower is better. Under agents, a run with failures has no throughput."""
-        record = self.records[self._point(flags, seed)]
-        return record.figures.first_p90_s if self._is_public else 0 if record.failed else -record.figures.per_s
+        """Lower is better. Under agents, a run with failures has no throughput, unless it kills a router."""
+        record = self.records[self.point(flags, seed)]
+        is_void = record.failed and not (self._is_on_h100 and self.trial.contender.routers > 1)
+        return record.figures.first_p90_s if self._is_public else 0 if is_void else -record.figures.per_s
 
     def _finalists(self) -> list[str]:
         return sorted(self.candidates, key=lambda flags: self._cost(flags, SEEDS[0]))[:FINALISTS]
 
     def missing(self) -> list[Point]:
         """The trials that can run now."""
-        first = [point for flags in self.candidates if (point := self._point(flags, SEEDS[0])) not in self.records]
+        first = [point for flags in self.candidates if (point := self.point(flags, SEEDS[0])) not in self.records]
         return first or [
-            point for flags in self._finalists() if (point := self._point(flags, SEEDS[1])) not in self.records
+            point for flags in self._finalists() if (point := self.point(flags, self._seeds[-1])) not in self.records
         ]
 
     def winner(self) -> str | None:
         """None until the search has ended."""
         if self.missing():
             return None
-        return min(self._finalists(), key=lambda flags: sum(self._cost(flags, seed) for seed in SEEDS))
+        return min(self._finalists(), key=lambda flags: sum(self._cost(flags, seed) for seed in self._seeds))
