@@ -63,10 +63,13 @@ void gv_contention_back_off(const struct gv_swapper *swapper, uint32_t worker, u
  * limit is added as misses. With a limit of 5,000 blocks, and 6,000 of 10,000 such blocks missed,
  * it is (6,000 + 10,000) / (10,000 + 10,000) = 0.8. The trial then fails if more than 0.75 x 0.8 =
  * 60 % of the judged blocks missed. */
-static bool has_trial_failed(const struct gv_swap_trial *trial, double judged, double limit)
+static bool has_trial_failed(const struct gv_swap_trial *trial, double judged, double limit,
+                             uint32_t ranks)
 {
     double unqueued_miss_rate = (trial->beyond_missed + 2 * limit) / (trial->beyond + 2 * limit);
-    return trial->within_missed > FAILED_MISS_RATIO * unqueued_miss_rate * judged;
+    /* If the engine chooses among ranks, queueing helps only the turns that reach their own. */
+    double least_gain = (1 - FAILED_MISS_RATIO) / fmax(ranks, 1);
+    return trial->within_missed > (1 - least_gain) * unqueued_miss_rate * judged;
 }
 
 /* Add the traffic to the trial. If that completes it, judge it and begin the next one. */
@@ -96,7 +99,8 @@ static void run_trial(const struct gv_swapper *swapper, uint32_t worker,
         if (trial->within <= TRIAL_LIMITS * limit) {
             return;
         }
-        bool has_failed = has_trial_failed(trial, judged, limit);
+        uint32_t ranks = gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count;
+        bool has_failed = has_trial_failed(trial, judged, limit, ranks);
         /* If the last trial passed, queueing does help here, and the cache has more likely shrunk.
          * So the first failure is forgiven, which gives the size estimate time to follow. A backoff
          * after a trial of 100 s lasts about 800 s, and twice as long after each further failure in

@@ -104,7 +104,9 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     double sample = is_mostly_prefill(own, iterations) ? own * 1000 / us : 0;
     bool is_lone = served->is_stream && served->queued_bytes == 0;
     cell->prefill_count += sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1;
-    if (cell->prefill_count < GV_ENOUGH_ANSWERS && is_mostly_prefill(own + ahead, iterations)) {
+    if (cell->prefill_count < GV_ENOUGH_ANSWERS &&
+        gv_engine_cache_told(&cell->cache).rank_count <= 1 &&
+        is_mostly_prefill(own + ahead, iterations)) {
         sample = fmax(sample, (own + ahead) / (us / 1000 + (double)served->backlog_ms));
     }
     sample = fmin(sample, GV_PREFILL_MOST);

@@ -249,6 +249,17 @@ static void a_limit_that_prevents_no_misses_is_taken_back_for_ever_longer(void)
     close_node(&node);
 }
 
+static void a_trial_expects_hits_only_of_turns_that_reach_their_rank(void)
+{
+    for (uint32_t ranks = 1; ranks <= 8; ranks *= 2) {
+        begin();
+        gv_engine_cache_set_told(cache(), &(struct gv_cache_told){.rank_count = ranks});
+        CU_ASSERT_EQUAL(backoff_after(1 - 0.2 / ranks, 1, 10), 80);
+        CU_ASSERT_EQUAL(backoff_after(1 - 0.3 / ranks, 1, 10), 0);
+        close_node(&node);
+    }
+}
+
 /* ---- several nodes ---- */
 
 static void the_samples_and_the_backoff_of_another_node_count_once(void)
@@ -360,6 +371,7 @@ GV_SUITE("routing/limit", GV_CASE(the_limit_finds_any_size_and_follows_a_cache_t
          GV_CASE(partial_pages_are_no_misses),
          GV_CASE(neither_a_burst_of_new_prompts_nor_a_restart_is_a_miss),
          GV_CASE(a_limit_that_prevents_no_misses_is_taken_back_for_ever_longer),
+         GV_CASE(a_trial_expects_hits_only_of_turns_that_reach_their_rank),
          GV_CASE(the_samples_and_the_backoff_of_another_node_count_once),
          GV_CASE(each_fall_of_the_limit_of_an_old_node_is_a_miss),
          GV_CASE(the_measurements_of_version_0_5_keep_their_distances),

@@ -216,6 +216,8 @@ RANKS = Lab("eight ranks", f"--agents coding {ON} --engine ranks --engines 1 --f
 BY_ENGINE = Lab("the engine chooses ranks", "--agents coding --contenders prefix_cost --engines 3 --routers 2 --fill 2 "
                 "--profile ranks --rank-routing off --look-ms 100 --seconds 600 --warm-up-s 200",
                 ("turns_per_minute", "ttft_s_p99"), range(5101, 5121))
+COLD_RANKS = Lab("a burst at such engines", f"{BY_ENGINE.flags} --dp-size 8 --no-lockstep --cache-tokens 400000 "
+                 "--ramp-s 1 --seconds 200 --warm-up-s 0", ("turns_per_minute",), THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
 ENDING = Lab("sessions of 50,000", f"--agents coding {ON} --engine h100 --engines 1 --fill 2 --first-tokens 50000 "
              "--growth-tokens 100 --pause-s 2-8 --look-ms 100 --seconds 1200 --warm-up-s 600", TRADE, TWO)
@@ -323,10 +325,14 @@ SWAPPING = [
              "a few misses do not end the queue"),
     constant("backoff/length", ADMISSION + "contention.c", "BACKOFF_FACTOR", "0.1", HOPELESS,
              "failed trials are rare"),
+    change("ranks/trial", ADMISSION + "contention.c", "fmax(ranks, 1)", "fmin(fmax(ranks, 1), 1)", BY_ENGINE,
+           "a trial expects hits only of turns that reach their rank"),
     change("ranks/miss", ESTIMATION + "learning.c", "rank_count <= 1", "rank_count <= 1000", BY_ENGINE,
            "a miss within the estimated size does not lower it"),
     change("ranks/speed", ESTIMATION + "load.c", "ranks > 1 ?", "ranks > 1000 ?", BY_ENGINE,
            "all ranks prefill at once"),
+    change("ranks/queue", ESTIMATION + "load_sums.c", "rank_count <= 1", "rank_count <= 1000", COLD_RANKS,
+           "the prompts ahead do not count for the speed of one rank"),
     change("partition/half", ADMISSION + "partition.c", "turns_alternate ?", "true ?", STICKY_SPLIT,
            "a side that sees only its own sessions has half of the limit"),
     change("partition/missed", ADMISSION + "partition.c", "!request->dry &&", "false &&", CALM_SPLIT,
