@@ -133,8 +133,9 @@ static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv
     if (!belief.is_unsized && belief.trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) {
         return true;
     }
-    /* The cache may be larger than the engine says, so an overflow counts only with misses. */
-    return has_reuse && gv_contention_of(shared->load, worker->index) > 1 &&
+    /* The cache may be larger than the engine says, so an overflow counts only with misses.
+     * Their moving average fades, but never reaches 0. */
+    return has_reuse && gv_contention_of(shared->load, worker->index) > 0.01 &&
            gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
 }
 
