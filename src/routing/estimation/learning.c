@@ -240,7 +240,7 @@ static uint32_t note_sample(const struct observation *seen, const struct gv_cach
         if (is_expected(seen)) {
             return gv_engine_cache_note_miss(seen->cache, &sample);
         }
-        gv_engine_cache_add(seen->cache, sample.distance, true);
+        gv_engine_cache_note_doubtful_miss(seen->cache, &sample);
     }
     return 0;
 }

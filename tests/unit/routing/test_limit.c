@@ -109,6 +109,31 @@ static void with_several_ranks_only_misses_beyond_the_size_bound_the_cache(void)
     }
 }
 
+/* The first `calm_count` prompts return to an idle engine, and the others to one with a queue. */
+static void prompts_that_always_miss_end_in_a_verdict_also_behind_a_queue(void)
+{
+    static struct turn ahead;
+    for (uint32_t calm_count = 0; calm_count <= 16; calm_count += 1 + calm_count) {
+        begin();
+        for (uint32_t i = 0; i < 2 * GV_ENOUGH_ANSWERS; i++) {
+            if (i == calm_count) {
+                CU_ASSERT_EQUAL(arrive(prepare(&ahead, NEW_SESSION, 70, 0), exempt), GV_HOLD_NONE);
+            }
+            node.now_ms += 2000;
+            give(0, 1 + i, 20);
+            node.now_ms += 2000;
+            give(0, 100 + i, 40);
+            CU_ASSERT_EQUAL(arrive(prepare(&turn, 1 + i, 20, 0), exempt), GV_HOLD_NONE);
+            answer(&turn, 0, true);
+        }
+        struct gv_cache_size size = gv_engine_cache_size(cache(), CAPACITY, true);
+        CU_ASSERT(gv_cache_size_is_off(size) ||
+                  gv_cache_size_blocks(size, CAPACITY) < CAPACITY / 4);
+        answer(&ahead, 0, false);
+        close_node(&node);
+    }
+}
+
 /* ---- responses without cached tokens ---- */
 
 static void poll_engine(uint32_t queried_blocks, uint32_t computed_blocks)
@@ -366,6 +391,7 @@ GV_SUITE("routing/limit", GV_CASE(the_limit_finds_any_size_and_follows_a_cache_t
          GV_CASE(a_reported_size_that_misses_confirm_is_not_probed),
          GV_CASE(stray_misses_do_not_lower_the_limit),
          GV_CASE(with_several_ranks_only_misses_beyond_the_size_bound_the_cache),
+         GV_CASE(prompts_that_always_miss_end_in_a_verdict_also_behind_a_queue),
          GV_CASE(an_early_first_token_is_a_hit_and_a_late_one_is_nothing),
          GV_CASE(counters_decide_late_first_tokens_also_when_they_wrap_around),
          GV_CASE(partial_pages_are_no_misses),

@@ -123,6 +123,10 @@ void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cac
 uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
                                    const struct gv_cache_sample *miss);
 
+/** Record a miss that is too uncertain to prove a flush. */
+void gv_engine_cache_note_doubtful_miss(struct gv_engine_cache *cache,
+                                        const struct gv_cache_sample *miss);
+
 /** Add a sample to the histogram and to this node's news, without looking for a flush. */
 void gv_engine_cache_add(struct gv_engine_cache *cache, uint64_t distance, bool is_miss);
 

@@ -149,12 +149,33 @@ static uint32_t add_to_run(struct gv_engine_cache *cache, const struct gv_cache_
     return at + 1;
 }
 
+/* The stack distance that the engine is taken to hold without proof. */
+static uint64_t sure_blocks(const struct gv_cache_sample *miss)
+{
+    return miss->is_reported ? miss->capacity / SURE_PART : 0;
+}
+
+static bool suggests_no_caching(const struct gv_cache_sample *miss)
+{
+    return miss->is_uncached && (miss->distance <= sure_blocks(miss) || miss->is_latest);
+}
+
+/* While caching may be off, misses say nothing about the size. So once that is suspected, these
+ * misses must add to the suspicion, or an overloaded engine would never get either verdict. */
+void gv_engine_cache_note_doubtful_miss(struct gv_engine_cache *cache,
+                                        const struct gv_cache_sample *miss)
+{
+    if (cache->uncached_count > 0 && suggests_no_caching(miss)) {
+        cache->uncached_count++;
+    }
+    gv_engine_cache_add(cache, miss->distance, true);
+}
+
 uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
                                    const struct gv_cache_sample *miss)
 {
     reset_if_flushed(cache, miss->emptied_at);
-    uint64_t sure = miss->is_reported ? miss->capacity / SURE_PART : 0;
-    if (miss->is_uncached && (miss->distance <= sure || miss->is_latest)) {
+    if (suggests_no_caching(miss)) {
         cache->uncached_count++;
     }
     /* `proven` is the stack distance up to which eviction cannot explain a miss, so that a miss
@@ -164,7 +185,7 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
      * flushed again and again. */
     uint64_t deepest = cache->deepest_hit;
     double proven = fmin((double)deepest, (double)miss->capacity / GV_NOISE_FACTOR);
-    proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
+    proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure_blocks(miss) : 0);
     if ((double)miss->distance > proven || miss->has_events) {
         gv_engine_cache_add(cache, miss->distance, true);
         return 0;
