@@ -127,8 +127,8 @@ static void prompts_that_always_miss_end_in_a_verdict_also_behind_a_queue(void)
             answer(&turn, 0, true);
         }
         struct gv_cache_size size = gv_engine_cache_size(cache(), CAPACITY, true);
-        CU_ASSERT(gv_cache_size_is_off(size) ||
-                  gv_cache_size_blocks(size, CAPACITY) < CAPACITY / 4);
+        uint64_t blocks = gv_cache_size_is_off(size) ? 0 : gv_cache_size_blocks(size, CAPACITY);
+        GV_ASSERT_THAT(blocks, <, CAPACITY / 4);
         answer(&ahead, 0, false);
         close_node(&node);
     }
