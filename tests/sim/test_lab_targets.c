@@ -1,6 +1,6 @@
 /*
  * test_lab_targets.c - TTFT targets at the product's routers in virtual time, by command lines of
- * `replay lab`. Targets are multiples of the TTFT p99 that a load has without admission.
+ * `replay lab`. Most targets are multiples of the TTFT p99 that a load has without admission.
  */
 #include "sim/lab_command.h"
 #include "support/suite.h"
@@ -84,10 +84,34 @@ static void that_holds_for_other_engines_clients_and_clusters(void)
     }
 }
 
+/* So close to what is attainable, uneven swaps make the cluster give the target up. */
+static void a_quarter_above_the_p99_of_thrashing_is_met(void)
+{
+    const int seeds = 8;
+    double attainment = 0;
+    for (int seed = 1; seed <= seeds; seed++) {
+        char load[160];
+        (void)snprintf(load, sizeof load,
+                       "--agents coding --routers 3 --fill 2 --look-ms 100 --seconds 400 "
+                       "--warm-up-s 60 --seed %d",
+                       seed);
+        attainment += run(load, TARGET, 25).attainment / seeds;
+    }
+    GV_ASSERT_THAT(attainment, >=, 0.985);
+}
+
+/* The target is fixed. One that followed the p99 would become unattainable when that improves. */
 static void pairs_of_prefill_and_decode_workers_meet_a_target(void)
 {
-    const char *load = CODING "--users 90 --routers 1 --engines 8 --prefill-engines 4";
-    GV_ASSERT_THAT(run(load, TARGET, 0.75 * run(load, TARGET, 0).p99_s).attainment, >=, 0.99);
+    const double target_s = 33;
+    for (int seed = 1; seed <= 3; seed++) {
+        char load[160];
+        (void)snprintf(load, sizeof load,
+                       CODING "--users 90 --routers 1 --engines 8 --prefill-engines 4 --seed %d",
+                       seed);
+        GV_ASSERT_THAT(run(load, TARGET, 0).p99_s, >, target_s);
+        GV_ASSERT_THAT(run(load, TARGET, target_s).attainment, >=, 0.99);
+    }
 }
 
 static void an_impossible_target_costs_no_throughput_and_starves_nobody(void)
@@ -192,6 +216,7 @@ static void a_few_clients_meet_a_target_that_all_together_could_not(void)
 GV_SUITE(
     "sim/lab_targets", GV_CASE(twice_the_p99_of_thrashing_is_met_with_twice_its_throughput),
     GV_STATISTICAL_CASE(that_holds_for_other_engines_clients_and_clusters),
+    GV_STATISTICAL_CASE(a_quarter_above_the_p99_of_thrashing_is_met),
     GV_STATISTICAL_CASE(pairs_of_prefill_and_decode_workers_meet_a_target),
     GV_STATISTICAL_CASE(an_impossible_target_costs_no_throughput_and_starves_nobody),
     GV_CASE(an_overloaded_fleet_serves_many_single_requests_in_time),

@@ -68,6 +68,29 @@ static bool mark_candidates_with_room(const struct gv_applicant *applicant, uint
     return has_any;
 }
 
+/* Mark in `is_open` the one candidate at which a session without room does least harm. It waits
+ * there for the prompts ahead of it, and what exceeds the limit is prefilled again later. The score
+ * sees only the former, so its choice makes the TTFT of swapped sessions uneven, and they miss
+ * tight targets. */
+static void mark_least_crowded(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open)
+{
+    uint32_t best = chosen;
+    double least_bytes = INFINITY;
+    for (uint32_t i = 0; i < applicant->request->eligible_count; i++) {
+        struct gv_working_set set = gv_applicant_working_set(applicant, i);
+        double excess_bytes =
+            ((double)set.blocks - (double)set.limit) * applicant->swapper.block_bytes;
+        double bytes = (double)applicant->facts->queued_bytes[i] +
+                       gv_applicant_bytes(applicant, i) + excess_bytes;
+        if (bytes < least_bytes && is_acceptable_alternative(applicant, i, chosen)) {
+            least_bytes = bytes;
+            best = i;
+        }
+        is_open[i] = false;
+    }
+    is_open[best] = true;
+}
+
 /* The engine time that the response takes: its duration, divided among the slots of the batch. 200
  * tokens at a TPOT of 20 ms in a batch of 16 take 4,000 / 16 = 250 ms. */
 static double batch_share_ms(const struct gv_applicant *applicant, uint32_t candidate)
@@ -246,6 +269,14 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     if (queue.position == GV_POSITION_FIRST && (queue.yields_slots || !applicant.is_member)) {
         hold->cost_ms = swap_cost_ms(&applicant, chosen);
         hold->is_forced = hold->reason != GV_HOLD_NONE && queue.credit_ms >= hold->cost_ms;
+        /* Only a target needs even TTFTs. Otherwise the policy's choice is better, because an
+         * engine that overstates its size looks least crowded. It is also quicker for an urgent
+         * request. */
+        if (hold->is_forced && queue.pace.share > 0 && hold->reason != GV_HOLD_SLOTS &&
+            applicant.is_contended && !queue.is_urgent && may_use_other_workers(&applicant)) {
+            mark_least_crowded(&applicant, chosen, is_open);
+            must_move = true;
+        }
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
     }
     if (hold->reason != GV_HOLD_NONE) {

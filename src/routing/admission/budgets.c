@@ -13,6 +13,9 @@
 /* An engine gets this many requests more than it runs at a time. So it never idles between two
  * requests, and its reports keep showing its batch limit. */
 #define SPARE_SLOTS 2u
+/* An engine without a request fills its working set further than GV_FILLED_SHARE. More sessions are
+ * suspended then, but their prefill takes time that was unused, and the queue moves faster. */
+#define IDLE_FILLED_SHARE 0.95
 
 /* A request fits if use + need <= limit. An unused budget takes a request of any size. */
 struct budget {
@@ -99,11 +102,14 @@ static struct budget memory_budget(const struct gv_applicant *applicant, uint32_
         return unlimited;
     }
     struct gv_working_set set = gv_applicant_working_set(applicant, candidate);
+    /* The requests of the other side of a partition are not known. */
+    bool is_idle = applicant->facts->load[candidate] == 0 && !applicant->is_partitioned;
+    double share = is_idle ? IDLE_FILLED_SHARE : GV_FILLED_SHARE;
     return (struct budget){
         .need = gv_applicant_bytes(applicant, candidate) / applicant->swapper.block_bytes,
         .use = (double)set.blocks,
-        .limit = GV_FILLED_SHARE * gv_applicant_limit(applicant, candidate, set) /
-                 gv_partition_sides(applicant)};
+        .limit =
+            share * gv_applicant_limit(applicant, candidate, set) / gv_partition_sides(applicant)};
 }
 
 /* ---- prefill time, in bytes of prompt ---- */

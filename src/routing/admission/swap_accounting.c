@@ -253,10 +253,11 @@ static void weigh_outcome(const struct gv_swapper *swapper, const struct gv_plan
     }
     bool has_returned = history->is_counted && !decision->hold.is_partitioned;
     /* A miss during a probe beyond the estimated size shows that the probe went too far, and not
-     * that queueing is useless. So it does not count for the trial. */
-    outcome->is_within =
-        has_returned && !is_overfull &&
-        history->pressure_blocks <= gv_tries_worker_capacity(swapper->tries, history->worker);
+     * that queueing is useless. So it counts for the size, and not for the trial. */
+    outcome->exceeds_size =
+        is_overfull ||
+        history->pressure_blocks > gv_tries_worker_capacity(swapper->tries, history->worker);
+    outcome->is_within = has_returned && !outcome->exceeds_size;
     outcome->is_beyond = has_returned && is_overfull && !history->is_protected;
     outcome->is_predicted =
         surely_cached_blocks(plan, decision, swapper->block_bytes) > outcome->shared;

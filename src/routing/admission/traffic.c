@@ -53,7 +53,7 @@ static void review_retention(const struct gv_swapper *swapper, uint32_t worker,
     const struct gv_engine_cache *cache = gv_load_cache(swapper->load, worker);
     /* The size also counts as confirmed if the engine has reported it and the probe has reached the
      * distance at which misses begin. */
-    bool is_confirmed = cache->probe_blocks == 0 ||
+    bool is_confirmed = gv_engine_cache_is_confirmed(cache) ||
                         (cache->probe_blocks >= cache->most_blocks &&
                          gv_load_belief(swapper->load, worker).cache_source == GV_SOURCE_ENGINE);
     bool is_limited = state->contention > 1 && gv_engine_cache_evicts(cache) &&

@@ -8,6 +8,7 @@
 #define CAPACITY     1000U /* blocks of each worker */
 #define LIMIT        970U  /* at first */
 #define FILLED       873U
+#define FILLED_IDLE  921U /* the same where no request runs */
 #define SHORT        15U
 #define SESSION      100U
 #define BLOCK_MS     20.0 /* to compute one */

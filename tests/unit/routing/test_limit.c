@@ -158,8 +158,7 @@ static uint32_t total_of(const _Atomic uint32_t *counts)
 #define RETURNS  16U
 #define RETURNED (RETURNS * (SESSION + 1))
 
-/* More sessions than the reported size has room for return, and get a first token after `ms`. */
-static void begin_returns(uint32_t counters, uint32_t page_blocks, uint64_t ms)
+static void begin_with_counters(uint32_t counters, uint32_t page_blocks)
 {
     begin();
     struct gv_load_belief belief = gv_load_belief(swapper.load, 0);
@@ -169,10 +168,15 @@ static void begin_returns(uint32_t counters, uint32_t page_blocks, uint64_t ms)
                              &(struct gv_cache_told){.block_tokens = page_blocks * BLOCK_TOKENS});
     report.queried_tokens = report.prefilled_tokens = counters;
     poll_engine(2, 1);
-    for (uint32_t i = 1; i <= RETURNS; i++) {
+}
+
+/* So many sessions return, and get a first token after `ms`. */
+static void return_sessions(uint32_t count, uint64_t ms)
+{
+    for (uint32_t i = 1; i <= count; i++) {
         give(0, i, SESSION);
     }
-    for (uint32_t i = 1; i <= RETURNS; i++) {
+    for (uint32_t i = 1; i <= count; i++) {
         CU_ASSERT_EQUAL(arrive(prepare(&turn, i, SESSION + 1, SESSION), alone), GV_HOLD_NONE);
         (void)gv_placement_finish(&node.placement, &turn.reservation, GV_BREAKER_GOOD, node.now_ms);
         (void)gv_placement_learn(
@@ -180,6 +184,13 @@ static void begin_returns(uint32_t counters, uint32_t page_blocks, uint64_t ms)
             &(struct gv_placement_answer){.is_timed = true, .first_us = ms * 1000});
     }
     review();
+}
+
+/* More sessions return than the reported size has room for. */
+static void begin_returns(uint32_t counters, uint32_t page_blocks, uint64_t ms)
+{
+    begin_with_counters(counters, page_blocks);
+    return_sessions(RETURNS, ms);
     CU_ASSERT_EQUAL(gv_contention_of(swapper.load, 0), 0);
 }
 
@@ -209,6 +220,30 @@ static void counters_decide_late_first_tokens_also_when_they_wrap_around(void)
         begin_returns(starts[i], 1, 5000);
         poll_engine(RETURNED, RETURNED);
         end_with(0, RETURNS);
+    }
+}
+
+/* Half of the histories are lost. Within the reported size that may have any cause, and so it may
+ * at an engine that always loses some. */
+static void an_unusual_loss_ends_a_probe_if_the_sessions_exceed_the_size(void)
+{
+    const struct {
+        uint32_t sessions, far_misses, usual_percent;
+        bool ends;
+    } rows[] = {{11, 0, 0, true},   {11, 8, 0, true}, {11, 8, 10, true},
+                {11, 8, 30, false}, {7, 0, 0, false}, {7, 8, 0, false}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        begin_with_counters(0, 1);
+        uint64_t *traffic = gv_load_swap_state(swapper.load, 0)->remote_traffic;
+        traffic[GV_TRAFFIC_WITHIN] = 100;
+        traffic[GV_TRAFFIC_WITHIN_MISSED] = rows[i].usual_percent;
+        add(256, CAPACITY, false);
+        add(rows[i].far_misses, 2 * CAPACITY, true);
+        GV_ASSERT_THAT(limit(), >, 1.15 * CAPACITY);
+        return_sessions(rows[i].sessions, 5000);
+        poll_engine(rows[i].sessions * (SESSION + 1), rows[i].sessions * (SESSION / 2 + 1));
+        CU_ASSERT_EQUAL(limit() == LIMIT, rows[i].ends);
+        close_node(&node);
     }
 }
 
@@ -394,6 +429,7 @@ GV_SUITE("routing/limit", GV_CASE(the_limit_finds_any_size_and_follows_a_cache_t
          GV_CASE(prompts_that_always_miss_end_in_a_verdict_also_behind_a_queue),
          GV_CASE(an_early_first_token_is_a_hit_and_a_late_one_is_nothing),
          GV_CASE(counters_decide_late_first_tokens_also_when_they_wrap_around),
+         GV_CASE(an_unusual_loss_ends_a_probe_if_the_sessions_exceed_the_size),
          GV_CASE(partial_pages_are_no_misses),
          GV_CASE(neither_a_burst_of_new_prompts_nor_a_restart_is_a_miss),
          GV_CASE(a_limit_that_prevents_no_misses_is_taken_back_for_ever_longer),

@@ -20,11 +20,21 @@ static void begin_filled(uint32_t count, uint32_t blocks)
 
 static void a_new_session_needs_room_for_all_of_itself(void)
 {
-    begin_filled(2, FILLED - SESSION);
+    begin_filled(2, FILLED_IDLE - SESSION);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, behind), GV_HOLD_TURN);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION + 1, 0, alone), GV_HOLD_MEMORY);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION + 1, 0, exempt), GV_HOLD_NONE);
+    close_node(&node);
+}
+
+static void a_busy_worker_keeps_more_room_for_growth(void)
+{
+    begin_filled(1, FILLED - SESSION - SHORT);
+    CU_ASSERT_EQUAL(arrive(prepare(&turns[0], 500, SHORT, 0), exempt), GV_HOLD_NONE);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION, 0, alone), GV_HOLD_NONE);
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, SESSION + 1, 0, alone), GV_HOLD_MEMORY);
+    answer(&turns[0], 0, false);
     close_node(&node);
 }
 
@@ -84,6 +94,26 @@ static void the_first_goes_without_room_when_its_prefill_is_the_share_of_its_cre
     CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_NONE);
     CU_ASSERT(hold->is_forced);
     close_node(&node);
+}
+
+static void with_a_target_it_goes_to_the_least_crowded_worker(void)
+{
+    for (uint32_t i = 0; i < 9; i++) {
+        uint32_t count = 2 + i / 3, least = i % count;
+        begin_filled(count, CAPACITY);
+        for (uint32_t worker = 0; worker < count; worker++) {
+            if (worker != least) {
+                give(worker, 21 + worker, SESSION);
+            }
+        }
+        struct gv_queue_status queue_status = first;
+        queue_status.credit_ms = 1000000;
+        queue_status.pace.share = 0.5;
+        CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, SESSION, 0), queue_status, true),
+                        GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, least);
+        close_node(&node);
+    }
 }
 
 /* ---- sessions that return ---- */
@@ -150,7 +180,7 @@ static void a_session_leaves_its_overfull_worker_for_one_with_room(void)
     begin_with("prefix_cost", 2, "m");
     give(0, 1, SESSION);
     give(0, 11, LIMIT + 1 - SESSION);
-    give(1, 12, FILLED - SESSION - 1);
+    give(1, 12, FILLED_IDLE - SESSION - 1);
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], 1, SESSION + 1, SESSION), alone, true),
                     GV_HOLD_NONE);
     CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 1);
@@ -336,10 +366,12 @@ static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
 }
 
 GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself),
+         GV_CASE(a_busy_worker_keeps_more_room_for_growth),
          GV_CASE(it_goes_to_the_worker_that_has_room),
          GV_CASE(a_request_is_short_by_its_size_and_by_its_prefill),
          GV_CASE(sessions_leave_the_set_after_the_horizon_and_then_any_size_fits),
          GV_CASE(the_first_goes_without_room_when_its_prefill_is_the_share_of_its_credit),
+         GV_CASE(with_a_target_it_goes_to_the_least_crowded_worker),
          GV_CASE(a_session_is_suspended_only_while_the_set_exceeds_its_limit),
          GV_CASE(a_suspended_session_counts_no_more_until_it_comes_back),
          GV_CASE(a_session_that_moves_leaves_the_set_of_its_old_worker),

@@ -256,9 +256,11 @@ CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRA
 SIX = range(5101, 5107)
 LONGER = f"{SMALL} --look-ms 50 --seconds 400 --warm-up-s 60"
 ENDLESS = Lab("endless sessions", f"{LONGER} --turns 2000 --growth-tokens 1 --answer-tokens 10", TRADE, SIX)
+TWICE = Lab("twice what fits", LONGER, TRADE, SIX)
 ATTAINED = ("turns_per_minute", "attainment")
 TIGHT = Lab("tight target", f"{LONGER} --ttft-target-secs 28", ATTAINED, SIX)
 PEAKS = Lab("uneven sessions with a target", f"{TIGHT.flags} --first-tokens 9000~0.8", ATTAINED, SIX)
+BARELY_MET = Lab("barely attainable target", f"{LONGER} --ttft-target-secs 25", ATTAINED, SIX)
 TOO_TIGHT = Lab("too tight a target", f"{LONGER} --ttft-target-secs 19", ATTAINED, SIX)
 LARGE_TARGET = Lab("H100 with a target", f"{H100} --ttft-target-secs 300", ATTAINED, THREE)
 LATE_DOCUMENTS = Lab("late documents", f"{LONGER} --users 100 --turns 1 --pause-s 0 --ttft-target-secs 15",
@@ -343,6 +345,9 @@ SWAPPING = [
            "the first request goes without room on its credit"),
     constant("rotation/ramp", ADMIT, "SWAP_RAMP_MS", "1.0", NEARLY_FITTING, "less share while waits are short"),
     constant("rotation/first", ADMIT, "SWAP_RAMP_START", "0.3", ENDLESS, "but more than half of it"),
+    constant("rotation/idle", BUDGETS, "IDLE_FILLED_SHARE", "0.9", TWICE, "an idle engine takes a session sooner"),
+    change("rotation/worker", ADMIT, "must_move = true;", "", BARELY_MET,
+           "with a target, a swap goes to the least crowded engine"),
     constant("rotation/debt", QUEUES + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
     change("rotation/adapters", ADMIT, "queues != NULL", "false", ADAPTERS,
@@ -372,7 +377,7 @@ SWAPPING = [
            "a burst of new prompts is no eviction"),
     change("outcome/thrashing", OUTCOMES, "= lost_share > NEARLY_ALL", "= lost_share > 0", MISSING_OVERLOAD,
              "a small loss says nothing about the size"),
-    change("outcome/calm", OUTCOMES, "at->first_at > cell->outcomes.no_loss_at", "true", ONSET,
+    change("outcome/calm", OUTCOMES, "outcome->first_at > cell->outcomes.no_loss_at", "true", ONSET,
            "a loss says nothing about a prompt that was looked up before it"),
     constant("outcome/doubtful", OUTCOMES, "HIT_MARGIN_OUTCOMES", "1000u", UNSTREAMED, "counters show hits too"),
 ]

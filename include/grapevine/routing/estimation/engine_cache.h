@@ -141,6 +141,9 @@ uint64_t gv_engine_cache_proven(const struct gv_engine_cache *cache);
 /** Have misses shown where the cache ends? Otherwise it may be larger than its estimate. */
 bool gv_engine_cache_evicts(const struct gv_engine_cache *cache);
 
+/** Do misses also agree with the size that the engine reports, so that no probe is needed? */
+bool gv_engine_cache_is_confirmed(const struct gv_engine_cache *cache);
+
 /** The blocks that sessions may fill of a cache whose estimated size is `capacity`. They exceed it
  * only if `probes`. */
 uint64_t gv_engine_cache_usable(const struct gv_engine_cache *cache, uint64_t capacity,

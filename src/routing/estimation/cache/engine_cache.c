@@ -404,6 +404,11 @@ bool gv_engine_cache_evicts(const struct gv_engine_cache *cache)
     return cache->most_blocks > 0;
 }
 
+bool gv_engine_cache_is_confirmed(const struct gv_engine_cache *cache)
+{
+    return gv_engine_cache_evicts(cache) && cache->probe_blocks == 0;
+}
+
 /* The limit of a working set, in blocks. It is never above the upper bound that misses have shown.
  * For an estimate of 5,000 blocks:
  *

@@ -13,6 +13,7 @@ struct gv_cache_outcome {
     uint32_t first_at; /* the stamp of its first token, before which the engine looked it up */
     bool is_expected;  /* eviction would be the cause of a miss */
     bool is_predicted; /* GV_TRAFFIC_COMPUTED has counted on a hit */
+    bool exceeds_size; /* its working set was above the limit or the estimated size */
     bool is_within, is_beyond; /* it counts as that kind of enum gv_traffic */
 };
 

@@ -51,6 +51,22 @@ static int longest_first(const void *a, const void *b)
     return (left < right) - (left > right);
 }
 
+/* A loss says something about the size if nearly all was lost, since the engine then thrashes. A
+ * smaller loss may have any cause. But if the working set exceeds a size that misses have not
+ * confirmed yet, a quarter more than the usual loss within the size is enough: 35 % at an engine
+ * that always loses 10 %. Otherwise the limit would probe upward just when thrashing begins, and a
+ * probe that fails would last until nearly all is lost. */
+static bool is_loss_by_eviction(const struct cell *cell, const struct gv_cache_outcome *outcome,
+                                double lost_share)
+{
+    const uint64_t *traffic = cell->swap.reviewed_traffic;
+    double usual_share =
+        (double)traffic[GV_TRAFFIC_WITHIN_MISSED] / fmax((double)traffic[GV_TRAFFIC_WITHIN], 1);
+    bool thrashed = lost_share > NEARLY_ALL && outcome->first_at > cell->outcomes.no_loss_at;
+    return thrashed || (outcome->exceeds_size && !gv_engine_cache_is_confirmed(&cell->cache) &&
+                        lost_share > usual_share + 1 - NEARLY_ALL);
+}
+
 /* Decide the open outcomes, of whose blocks the counters show `lost_share` to be lost. An LRU cache
  * loses the longest stack distances first, so the loss is assigned in that order. An outcome is a
  * miss if the loss covers more than half of it. Of 4 outcomes with 200 blocks each and a
@@ -75,14 +91,7 @@ static void settle_batch(struct cell *cell, double lost_share, double surplus)
         bool is_miss = deeper_blocks + half < lost && (!at->is_predicted || half < surplus);
         surplus -= is_miss && at->is_predicted ? at->blocks : 0;
         count_traffic(cell, at, is_miss);
-        /* A miss counts for the size if nearly all was lost, since the engine then thrashes. A
-         * smaller loss may have any cause. But if the working set exceeds a size that no miss has
-         * confirmed yet, a loss of more than a quarter is enough. Otherwise the limit would probe
-         * upward just when thrashing begins. */
-        bool may_confirm_size = at->is_beyond && !gv_engine_cache_evicts(&cell->cache);
-        bool thrashed = lost_share > NEARLY_ALL && at->first_at > cell->outcomes.no_loss_at;
-        if (is_miss && at->is_expected &&
-            (may_confirm_size ? lost_share > 1 - NEARLY_ALL : thrashed)) {
+        if (is_miss && at->is_expected && is_loss_by_eviction(cell, at, lost_share)) {
             gv_engine_cache_add(&cell->cache, at->miss_distance, true);
         } else if (deeper_blocks >= 2 * lost && ++margin_count > HIT_MARGIN_OUTCOMES) {
             gv_engine_cache_add(&cell->cache, at->hit_distance, false);
