@@ -179,11 +179,12 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     if (next.at_ms <= last.at_ms) {
         return;
     }
-    /* Each load record of the polling node has its last report again. The time travels as an age,
-     * so a copy may seem newer, and would confirm itself. */
-    bool is_copy = !next.is_own && next.progress != 0 && next.progress == last.progress &&
-                   next.waiting == last.waiting;
-    if (!is_copy) {
+    /* A report must not confirm another of the same engine step. That happens when all nodes poll
+     * an engine that has just started, and when a load record repeats a report: its time travels as
+     * an age, so the copy may seem newer. Two polls of this node are an interval apart. */
+    bool is_same_step =
+        next.progress != 0 && next.progress == last.progress && !(next.is_own && last.is_own);
+    if (!is_same_step) {
         /* Deferred requests would wait in an empty batch too. */
         uint32_t queued = next.waiting > next.deferred ? next.waiting - next.deferred : 0;
         if (queued > 0) {

@@ -33,6 +33,28 @@ static void a_limit_needs_two_reports_and_survives_an_error_of_one(void)
     gv_load_free(table);
 }
 
+/* Requests arrive between the polls, so the queues differ. */
+static void the_reports_of_several_nodes_during_one_step_prove_no_limit(void)
+{
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
+    for (uint32_t i = 0; i < 16; i++) {
+        struct gv_load_report report = {.running = 1 + i / 4, .progress = 1};
+        gv_load_reset(table, 0);
+        for (uint32_t poller = 0; poller < 3; poller++) {
+            report.at_ms = 1 + poller;
+            report.waiting = 1 + poller;
+            report.is_own = poller == i % 4;
+            gv_load_hear(table, 0, &report);
+        }
+        CU_ASSERT_EQUAL(gv_batch_limit_of(table, 0).requests, GV_LOAD_SLOTS_UNKNOWN);
+        report.at_ms += 10000;
+        report.progress += 2;
+        gv_load_hear(table, 0, &report);
+        CU_ASSERT_EQUAL(gv_batch_limit_of(table, 0).requests, report.running);
+    }
+    gv_load_free(table);
+}
+
 static void deferred_requests_prove_no_limit(void)
 {
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
@@ -218,6 +240,7 @@ static void streams_refute_a_queue_that_every_poll_finds_in_lockstep(void)
 GV_SUITE("routing/batch_limit", GV_CASE(streams_refute_a_queue_that_every_poll_finds_in_lockstep),
          GV_CASE(a_limit_needs_two_reports_and_survives_an_error_of_one),
          GV_CASE(a_queue_that_two_reports_show_by_chance_leaves_no_limit),
+         GV_CASE(the_reports_of_several_nodes_during_one_step_prove_no_limit),
          GV_CASE(deferred_requests_prove_no_limit),
          GV_CASE(the_engine_outranks_the_operator_who_outranks_the_peers),
          GV_CASE(reports_correct_any_prior_in_both_directions),
