@@ -2,6 +2,9 @@
 #include "integration/ranks_fixture.h"
 
 #define NEARLY_ALL 0.9
+#define WITH_TENANT                                                                                \
+    ARGS("--tenant-api-keys", "team:key-of-the-team", "--control-plane-api-keys",                  \
+         "1:operator:admin:sesame")
 
 static void sessions_find_their_rank_in_every_api_through_any_node(void)
 {
@@ -44,6 +47,25 @@ static void sessions_find_their_rank_at_prefill_workers(void)
     }
 }
 
+static bool has_measured_speed(const struct gv_world_node *node, const char *headers)
+{
+    static int session = 1000;
+    (void)rank_for(node, (struct turn){.session = ++session, .headers = headers});
+    gv_test_outlast_ms(500);
+    struct gv_reply reply = gv_talk_ask(node->port, "GET", "/grapevine/v1/workers",
+                                        "Authorization: Bearer sesame\r\n", NULL);
+    const char *speed = strstr(reply.body, "\"output_token_ms\":");
+    const char *source = speed != NULL ? strstr(speed, "\"source\":") : NULL;
+    return source != NULL && gv_slice_starts_with(gv_slice_text(source), "\"source\":\"measured\"");
+}
+
+/* These engines are far faster than a node assumes, and it corrects one rank after the other. A
+ * turn that is routed in between leaves its cache for a rank that seems faster. */
+static void await_measured_speed(const struct gv_world_node *node, const char *headers)
+{
+    GV_AWAIT(has_measured_speed(node, headers));
+}
+
 static void tenants_and_routing_keys_find_their_rank(void)
 {
     gv_world_start_with(&world, 1, ARGS("--kind", "vllm", "--dp-size", "4"),
@@ -62,9 +84,9 @@ static void tenants_and_routing_keys_find_their_rank(void)
     GV_ASSERT_THAT(__builtin_popcount(seen), >, 1);
     CU_ASSERT_EQUAL(rank_for(&world.nodes[0], (struct turn){.session = 0}), -1);
     gv_world_end(&world);
-    gv_world_start_with(&world, 1, ARGS("--kind", "sglang", "--dp-size", "4"),
-                        ARGS("--tenant-api-keys", "team:key-of-the-team"));
+    gv_world_start_with(&world, 1, ARGS("--kind", "sglang", "--dp-size", "4"), WITH_TENANT);
     struct turn turn = {.headers = "Authorization: Bearer key-of-the-team\r\n"};
+    await_measured_speed(&world.nodes[0], turn.headers);
     int rank = rank_for(&world.nodes[0], turn);
     turn.number = 1;
     GV_ASSERT_THAT(rank, >=, 0);
@@ -77,6 +99,7 @@ static void a_rank_that_the_client_names_is_honored_and_remembered(void)
     for (int i = 0; i < 2; i++) {
         struct gv_world_node *node =
             gv_world_start_with(&world, 1, ARGS("--kind", kind_of(i), "--dp-size", "4"), NULL);
+        await_measured_speed(node, NULL);
         for (int k = 0; k < 12; k++) {
             static const char *const forms[] = {"x-data-parallel-rank", "routed_dp_rank",
                                                 "data_parallel_rank"};
@@ -103,9 +126,9 @@ static void neither_a_tenant_nor_a_header_that_is_dropped_chooses_the_rank(void)
     for (int i = 0; i < 3; i++) {
         struct gv_world_node *node =
             gv_world_start_with(&world, 1, ARGS("--kind", kind_of(i), "--dp-size", "4"),
-                                i < 2 ? ARGS("--tenant-api-keys", "team:key-of-the-team")
-                                      : ARGS("--header-policy", "strict"));
+                                i < 2 ? WITH_TENANT : ARGS("--header-policy", "strict"));
         const char *key = "Authorization: Bearer key-of-the-team\r\n";
+        await_measured_speed(node, key);
         for (enum api api = 0; api < API_GENERATE; api++) {
             int home = rank_for(node, (struct turn){api, (int)api, .headers = key});
             char headers[128], field[32];
