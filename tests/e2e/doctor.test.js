@@ -160,6 +160,16 @@ describe('engines', { concurrency: 4 }, () => {
       [`${urls[0]} key --worker-api-key-file`, `${urls[1]} answer null`, `${urls[2]} continuation null`]);
   });
 
+  test('whose token counts contradict their tokenizer are told both numbers', async (t) => {
+    const [byBytes, withIds] = await Promise.all([startEngine(t, '--speed', '0'), mock(t, ...VLLM)]);
+    const node = await nodeFor(t, [byBytes.url, withIds.url], ...NO_EVENTS);
+    const { json: { notes }, all } = await doctor(node, byBytes.url);
+    assert.match(notes[0].where[0].detail, /counted \d+ tokens in the resumed prompt, but .* have \d+$/, all);
+    const run = await doctor(node, withIds.url);
+    expectFindings(run, []);
+    assert.deepEqual(run.json.notes, []);
+  });
+
   test('behind a proxy that hides their metrics are not told to change a flag', async (t) => {
     const url = await startProxy(t, (await mock(t, ...VLLM)).url, (request, response) => request.url === '/metrics' && response.writeHead(404).end());
     expectFindings(await doctor(await nodeFor(t, [url], ...NO_EVENTS)), [`${url} load null`]);

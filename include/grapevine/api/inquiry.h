@@ -62,6 +62,10 @@ struct gv_inquiry {
     enum gv_cut_reason reason;
     unsigned methods;     /* the methods that have not failed, as a set of GV_RESUME_BIT() */
     bool has_ignored_ids; /* the last proof showed that the engine ignored the token ids */
+    struct {
+        uint64_t expected_tokens;
+        uint64_t counted_tokens; /* by the engine */
+    } proof;                     /* the length of the last proof's prompt */
 
     const struct gv_continued_body *continued; /* borrowed */
     struct gv_transcript *transcript;          /* borrowed; the inquiry corrects its token counts */

@@ -11,6 +11,7 @@
 #include "grapevine/api/resumed_stream.h"
 #include "grapevine/api/sample.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #define PROMPT_WORDS 7u
@@ -28,6 +29,26 @@ static void conclude(struct gv_exam *exam, bool works)
     next_api(exam);
 }
 
+/* Say what was wrong with a response that has arrived whole, and with status 200. */
+static void describe_mismatch(const struct gv_exam *exam, const char *step,
+                              char text[GV_EXAM_DETAIL_BYTES])
+{
+    const struct gv_inquiry *inquiry = &exam->stream.inquiry;
+    bool is_proof = strcmp(step, "proof") == 0;
+    if (is_proof && inquiry->proof.counted_tokens != inquiry->proof.expected_tokens) {
+        (void)snprintf(text, GV_EXAM_DETAIL_BYTES,
+                       "%s counted %" PRIu64 " tokens in the resumed prompt, but the first prompt "
+                       "and the tokenized output have %" PRIu64,
+                       exam->own.path, inquiry->proof.counted_tokens,
+                       inquiry->proof.expected_tokens);
+        return;
+    }
+    (void)snprintf(text, GV_EXAM_DETAIL_BYTES, "%s %s", exam->own.path,
+                   is_proof                    ? "resumed reasoning as text, or text as reasoning"
+                   : strcmp(step, "send") == 0 ? "sent a stream that does not fit the first part"
+                                               : "returned no tokens or text to resume from");
+}
+
 static void fail(struct gv_exam *exam, const char *step,
                  const struct gv_http_call_response *response)
 {
@@ -35,7 +56,11 @@ static void fail(struct gv_exam *exam, const char *step,
     char detail[GV_EXAM_DETAIL_BYTES];
     bool lacks_path = strstr(exam->own.path, "tokenize") != NULL && response->status >= 403 &&
                       response->status <= 405;
-    gv_exam_describe(&exam->own, response, answer);
+    if (response->status == 200 && response->cause == GV_CAUSE_NONE && !response->is_truncated) {
+        describe_mismatch(exam, step, answer);
+    } else {
+        gv_exam_describe(&exam->own, response, answer);
+    }
     (void)snprintf(detail, sizeof detail, "%s, at the step '%s': %.400s",
                    gv_api_get(exam->stream.api)->name, step, answer);
     gv_exam_report(exam, lacks_path ? GV_FINDING_NO_TOKENIZER : GV_FINDING_NOT_CONTINUED, NULL,

@@ -339,6 +339,11 @@ static bool read_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
         return keep_ids(inquiry, ids);
     }
     inquiry->plan.reasoning_tokens = ids.count;
+    /* If the proof fails, the text method would otherwise count events, which a busy vLLM merges.
+     */
+    if (ids.count > 0) {
+        inquiry->transcript->reasoning_tokens = ids.count;
+    }
     return ids.count > 0;
 }
 
@@ -478,7 +483,9 @@ static bool read_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
     struct gv_transcript *transcript = inquiry->transcript;
     struct gv_resume_plan *plan = &inquiry->plan;
     struct gv_token_probe probe = read_events(inquiry, answer);
-    if (probe.prompt_tokens != plan->prompt_tokens + plan->answer_tokens) {
+    inquiry->proof.expected_tokens = plan->prompt_tokens + plan->answer_tokens;
+    inquiry->proof.counted_tokens = probe.prompt_tokens;
+    if (inquiry->proof.counted_tokens != inquiry->proof.expected_tokens) {
         inquiry->has_ignored_ids =
             !inquiry->by_message && probe.prompt_tokens == plan->prompt_tokens;
         return fall_back_to_message(inquiry);

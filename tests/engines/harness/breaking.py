@@ -74,6 +74,9 @@ class Trial:
         said = streams.read(self.path, self.stream, self.engine)
         if said.error is None:
             is_right = said == whole or (parser_varies and self.differs_by_its_parser(said, whole))
+            if not is_right and parser_varies:
+                sent = streams.read(self.path, self.plan.last, self.engine).text()
+                raise FailedError(f"{said} instead of {whole}; the last worker sent the text {sent!r}")
             expect(is_right, f"{said} instead of {whole}")
             expect(not self.cut, f"it is whole, but logged as cut for {self.cut}")
         else:

@@ -26,8 +26,9 @@ ESTIMATE_S = 1.5  # until what was learnt shows
 class Observer:
     """Sends chats through one router, and remembers what that router has believed of its only worker."""
 
-    def __init__(self, router: Node) -> None:
+    def __init__(self, router: Node, request_s: float = REQUEST_S) -> None:
         self.router = router
+        self.request_s = request_s
         self.trusts: list[float] = []
         self.tiers = 1
         self.was_off = False
@@ -44,7 +45,7 @@ class Observer:
         answer = client.ask(self.router.port, "/v1/chat/completions", chat(messages, 1))
         expect(answer.status == 200, f"status {answer.status}: {answer.body[:300]!r}")
         self.look()
-        time.sleep(max(0.0, began + REQUEST_S - time.monotonic()))
+        time.sleep(max(0.0, began + self.request_s - time.monotonic()))
         details = answer.json()["usage"].get("prompt_tokens_details") or {}
         return int(details.get("cached_tokens") or 0)
 
@@ -81,14 +82,15 @@ def prompts_that_begin_alike_leave_the_size(fleet: Fleet) -> str:
 
 
 def flush_is_noticed_though_prompts_begin_alike(fleet: Fleet) -> str:
+    """Each prompt has a second to itself. Otherwise the result would depend on which of them share one."""
     prompts = alike(random.Random(5), 7)
     with mesh(fleet.setup, as_workers(fleet.engines) + NO_EVENTS) as (router,):
-        observer = Observer(router)
+        observer = Observer(router, request_s=1.05)
         for prompt in prompts * 2:
             observer.ask(prompt)
         engine = fleet.engines[0]
         wait_for("the flush", lambda: client.ask(engine.port, "/flush_cache", {}).status == 200, 30)
-        for count, prompt in enumerate(prompts[:5], 1):
+        for count, prompt in enumerate(prompts[:3], 1):
             observer.ask(prompt)
             if observer.emptied() > 0:
                 return f"noticed after {count} prompts; {observer.expect_belief(emptied=1)}"

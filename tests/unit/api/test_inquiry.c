@@ -186,6 +186,14 @@ static void parser_that_does_not_go_on_where_the_client_is_fails_the_proof(void)
                         "data: {'response':{'usage':{'input_tokens':6}}}")});
 }
 
+static void text_after_a_failed_proof_keeps_the_count_of_the_reasoning(void)
+{
+    METHOD(TEXT, GV_API_CHAT, CHAT(""), .text = "yes",
+           .answers = {TEMPLATE, "{'tokens':[5,6,7,8]}", "{'tokens':[5,6,7]}", CHAT_PROMPT, "500",
+                       "500", "404"});
+    CU_ASSERT_EQUAL(inquiry.plan.reasoning_tokens, 3);
+}
+
 static void prompt_that_ends_otherwise_than_the_sample_gets_no_marks_of_it(void)
 {
     METHOD(COUNT, GV_API_CHAT, CHAT(""),
@@ -405,6 +413,7 @@ GV_SUITE("api/inquiry", GV_CASE(chat_goes_on_by_ids_after_a_proof_with_one_token
          GV_CASE(engine_that_ignores_ids_gets_a_last_message_if_that_is_proven),
          GV_CASE(sglang_gets_the_raw_answer_as_last_message_of_a_chat_only),
          GV_CASE(parser_that_does_not_go_on_where_the_client_is_fails_the_proof),
+         GV_CASE(text_after_a_failed_proof_keeps_the_count_of_the_reasoning),
          GV_CASE(prompt_that_ends_otherwise_than_the_sample_gets_no_marks_of_it),
          GV_CASE(any_bad_answer_leads_to_the_next_way), GV_CASE(message_is_translated_as_vllm_does),
          GV_CASE(translation_counts_only_with_the_number_of_tokens_of_the_first_worker),
