@@ -1,6 +1,9 @@
 /* links.c - see links.h. */
 #include "grapevine/verdict/links.h"
 
+#define MESH_PORT   "mesh port" /* the words of a remedy after which the number belongs */
+#define PORTS_SHOWN 4
+
 static json_t *status_of(const json_t *node, const char *name)
 {
     return json_object_get(json_object_get(node, "status"), name);
@@ -96,29 +99,105 @@ static bool has_bad_address(const json_t *seen, const char *name)
 
 /* ---- links ---- */
 
-static void check_link(json_t *seen, const char *own, const json_t *member)
+/* An observation about a link has the "ends" of it until advise() has read them: the mesh address
+ * of both nodes, by name. `detail` is moved. */
+static void observe_link(json_t *seen, enum gv_finding_id id, const json_t *node,
+                         const json_t *member, json_t *detail)
 {
+    const char *own = gv_json_text(node, "name");
+    const char *other = gv_json_text(member, "name");
+    bool is_first = strcmp(own, other) < 0;
+    json_t *pair = json_sprintf("%s <-> %s", is_first ? own : other, is_first ? other : own);
+    observe(seen, id, json_incref(pair), detail);
+    json_object_set_new(
+        json_object_get(json_object_get(seen, gv_catalogue[id].title), json_string_value(pair)),
+        "ends",
+        json_pack("{s:s, s:s}", own, gv_json_text(status_of(node, "mesh"), "advertised"), other,
+                  gv_json_text(member, "address")));
+    json_decref(pair);
+}
+
+static void check_link(json_t *seen, const json_t *node, const json_t *member)
+{
+    const char *own = gv_json_text(node, "name");
     const char *other = gv_json_text(member, "name");
     const char *error = gv_json_text(json_object_get(member, "link"), "last_error");
     bool lacks_udp = has_result(member, "udp", "failing");
     bool is_misaddressed = has_bad_address(seen, own) || has_bad_address(seen, other);
-    bool is_first = strcmp(own, other) < 0;
-    json_t *pair = json_sprintf("%s <-> %s", is_first ? own : other, is_first ? other : own);
     if (has_result(member, "tcp", "failing")) {
-        observe(seen,
-                is_misaddressed ? GV_FINDING_LINK_MISADDRESSED
-                : lacks_udp     ? GV_FINDING_LINK_CUT
-                                : GV_FINDING_LINK_NO_TCP,
-                json_incref(pair),
-                json_sprintf("(to %s: %s)", gv_json_text(member, "address"),
-                             error[0] != '\0' ? error : "no response"));
+        observe_link(seen,
+                     is_misaddressed ? GV_FINDING_LINK_MISADDRESSED
+                     : lacks_udp     ? GV_FINDING_LINK_CUT
+                                     : GV_FINDING_LINK_NO_TCP,
+                     node, member,
+                     json_sprintf("(to %s: %s)", gv_json_text(member, "address"),
+                                  error[0] != '\0' ? error : "no response"));
     } else if (lacks_udp && !is_misaddressed) {
-        observe(seen, GV_FINDING_LINK_NO_UDP, json_incref(pair), NULL);
+        observe_link(seen, GV_FINDING_LINK_NO_UDP, node, member, NULL);
     }
-    if (has_result(member, "large_messages", "failing")) {
-        observe(seen, GV_FINDING_LINK_MTU, json_incref(pair), NULL);
+    if (has_result(member, "large_messages", "failing") && !has_result(member, "tcp", "failing")) {
+        observe_link(seen, GV_FINDING_LINK_MTU, node, member, NULL);
     }
-    json_decref(pair);
+}
+
+/* The node that is an end of all `links`, or NULL. A single link does not tell its ends apart. */
+static const char *find_common_end(const json_t *links)
+{
+    const char *name;
+    json_t *address;
+    json_object_foreach(json_object_get(json_array_get(links, 1), "ends"), name, address)
+    {
+        size_t at = 0;
+        while (json_object_get(json_object_get(json_array_get(links, at), "ends"), name) != NULL) {
+            at += 1;
+        }
+        if (at == json_array_size(links)) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
+/* Each port at the ends of the `links`, once. */
+static struct gv_json_list list_ports(const json_t *links)
+{
+    json_t *known = json_object();
+    json_t *ports = json_array();
+    for (size_t i = 0; i < json_array_size(links); i++) {
+        const char *name;
+        json_t *address;
+        json_object_foreach(json_object_get(json_array_get(links, i), "ends"), name, address)
+        {
+            const char *colon = strrchr(json_string_value(address), ':');
+            if (colon != NULL && json_object_get(known, colon) == NULL) {
+                json_object_set_new(known, colon, json_true());
+                json_array_append_new(ports, json_string(colon + 1));
+            }
+        }
+    }
+    struct gv_json_list list = gv_json_join(ports, PORTS_SHOWN);
+    json_decref(ports);
+    json_decref(known);
+    return list;
+}
+
+/* Add to the remedy of like observations what their ends show: where to look, and which port. */
+static void advise(json_t *observations)
+{
+    const char *general = gv_json_text(json_array_get(observations, 0), "remedy");
+    const char *common = find_common_end(observations);
+    struct gv_json_list ports = list_ports(observations);
+    const char *port = ports.text[0] != '\0' ? strstr(general, MESH_PORT) : NULL;
+    int len = port != NULL ? (int)(port - general) + (int)strlen(MESH_PORT) : 0;
+    json_t *remedy = json_sprintf(
+        "%s%s%.*s%s%s%s", common != NULL ? common : "",
+        common != NULL ? " is part of all these links, so look at its host first. " : "", len,
+        general, port != NULL ? " " : "", port != NULL ? ports.text : "", general + len);
+    for (size_t i = 0; i < json_array_size(observations); i++) {
+        json_object_set(json_array_get(observations, i), "remedy", remedy);
+        json_object_del(json_array_get(observations, i), "ends");
+    }
+    json_decref(remedy);
 }
 
 /* A node that is alone has its own finding, and what it refuses is the cluster. */
@@ -169,7 +248,7 @@ void gv_links_judge(json_t *findings, json_t *observations, const json_t *nodes)
         json_array_foreach(status_of(node, "members"), at, item)
         {
             if (json_object_get(item, "link") != NULL) {
-                check_link(seen, gv_json_text(node, "name"), item);
+                check_link(seen, node, item);
             }
         }
     }
@@ -180,6 +259,7 @@ void gv_links_judge(json_t *findings, json_t *observations, const json_t *nodes)
         {
             json_array_append(list, item);
         }
+        advise(list);
         gv_findings_add_observed(findings, rows[i].id, rows[i].noun, list);
         json_array_extend(observations, list);
         json_decref(list);

@@ -51,6 +51,7 @@ static void a_silent_connection_is_no_session_and_is_closed_after_five_seconds(v
     CU_ASSERT_EQUAL(counted_at(&a)->refused_handshake, 1);
     CU_ASSERT_EQUAL(counted_at(&a)->sessions_closed, 0);
     CU_ASSERT_EQUAL(logged("session.closed"), 0);
+    CU_ASSERT_EQUAL(logged("why=\"handshake timed out\""), 1);
     (void)close(fd);
     end();
 }
@@ -67,6 +68,7 @@ static void a_connection_beyond_the_limit_ends_one_handshake_and_no_session(void
     PASS_UNTIL(counted_at(&a)->refused_handshake > 0);
     CU_ASSERT_EQUAL(counted_at(&a)->refused_handshake, 1);
     CU_ASSERT_EQUAL(a.mesh->links->handshake_count, HANDSHAKES_MAX);
+    CU_ASSERT_EQUAL(logged("why=\"too many unfinished handshakes\""), 1);
     for (int i = 0; i <= HANDSHAKES_MAX; i++) {
         (void)close(fds[i]);
     }

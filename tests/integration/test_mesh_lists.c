@@ -1,6 +1,7 @@
 /*
  * test_mesh_lists.c - workers that the flags or the service discovery of a node name.
  */
+#include "gossip/gossip_internal.h"
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/workers/labels.h"
 #include "integration/stepped_mesh.h"
@@ -367,6 +368,7 @@ static void admission_and_withdrawals_pause_while_a_member_has_no_list(void)
     CU_ASSERT_TRUE(can_withdraw());
     start(&b);
     CU_ASSERT_FALSE(can_withdraw());
+    memcpy(gv_members_find(a.mesh->gossip, "b")->member.version, "0.2.0", sizeof "0.2.0");
     PASS_UNTIL(gv_mesh_has_old_member(a.mesh));
     settle();
     CU_ASSERT_TRUE(gv_queues_are_suspended(a.options.queues));

@@ -65,8 +65,8 @@ struct gv_reconciler_actions {
 void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_actions *actions,
                          struct gv_now now);
 
-/** Has a live member not sent its list? It is of version 0.2.0 or older, or has only just joined.
- */
+/** Has a live member not sent its list? It is of version 0.2.0 or older, has only just joined,
+ * or is behind a faulty link. */
 bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip);
 
 /** gv_gossip_find_shared() and gv_gossip_next_shared() for workers. */
@@ -94,7 +94,7 @@ const struct gv_shared_record *gv_gossip_find_engine(const struct gv_gossip *gos
 /** Is `node` alive, and does it list the worker or publish no list? */
 bool gv_gossip_may_list(const struct gv_gossip *gossip, const char *node, struct gv_slice url);
 
-/** Has a live member published no list for seconds, so that it is of version 0.2.0 or older? */
+/** Has a node of version 0.2.0 or older, which publishes no list, been a member for seconds? */
 bool gv_gossip_has_old_member(const struct gv_gossip *gossip);
 
 /* What stands for a worker in a list: hashes of its URL and of its engine's, which may be equal. */

@@ -48,7 +48,8 @@ struct gv_mesh_counters {
       "this node reached a limit in the last minute: of workers, of models, or of reports")        \
     X(RECORDS_FORGED, "records_forged", "records were refused as forged in the last minute")       \
     X(NONSENSE_RECEIVED, "nonsense_received", "a malformed message came in the last minute")       \
-    X(PEERS_REFUSED, "peers_refused", "a peer was refused in the last minute; the log says why")   \
+    X(PEERS_REFUSED, "peers_refused",                                                              \
+      "a peer was refused in the last minute, or a handshake failed; the log says why")            \
     X(DATAGRAMS_DROPPED, "datagrams_dropped",                                                      \
       "unauthenticated, repeated or unsendable datagrams were dropped in the last minute")         \
     X(STATE_UNWRITTEN, "state_unwritten", "the state directory could not be written lately")       \

@@ -63,4 +63,7 @@ uint64_t gv_legacy_records_digest(struct gv_gossip *gossip);
 /** Does the member tell which of its worker records an operator has written? 0.1.0 does not. */
 bool gv_legacy_marks_operators(const struct gv_peer *peer);
 
+/** Is the member of a release that publishes a list of its workers? 0.1.0 and 0.2.0 are not. */
+bool gv_legacy_publishes_list(const struct gv_peer *peer);
+
 #endif

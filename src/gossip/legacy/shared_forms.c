@@ -121,6 +121,11 @@ bool gv_legacy_marks_operators(const struct gv_peer *peer)
     return peer == NULL || strcmp(peer->member.version, "0.1.0") != 0;
 }
 
+bool gv_legacy_publishes_list(const struct gv_peer *peer)
+{
+    return strcmp(peer->member.version, "0.1.0") != 0 && strcmp(peer->member.version, "0.2.0") != 0;
+}
+
 /* A node that does not mark operators deletes a listed worker only when one has asked for that. */
 static bool is_deleted_by_operator(const struct gv_gossip *gossip, const Legacy__Worker *old)
 {

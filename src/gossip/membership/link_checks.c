@@ -34,6 +34,13 @@ static void ping(struct gv_gossip *gossip, struct gv_peer *peer, struct gv_peer_
     }
 }
 
+static bool have_all_passed(const struct gv_link_health *health)
+{
+    return health->results[GV_LINK_TCP] == GV_LINK_OK &&
+           health->results[GV_LINK_UDP] == GV_LINK_OK &&
+           health->results[GV_LINK_LARGE] == GV_LINK_OK;
+}
+
 static void set_result(struct gv_gossip *gossip, struct gv_peer *peer, enum gv_link_check check,
                        enum gv_link_result result)
 {
@@ -50,7 +57,9 @@ static void set_result(struct gv_gossip *gossip, struct gv_peer *peer, enum gv_l
          * Event link.large_failing (warn): Connections to another node open, but stall at the first
          * large message. The MTU of a host is larger than that of the path between them. */
         gv_wire_log(gossip, GV_LOG_WARN, events[check], peer->member.name);
-    } else if (was_failing && !gv_link_is_failing(health)) {
+        peer->link_checks.has_failed = true;
+    } else if (peer->link_checks.has_failed && have_all_passed(health)) {
+        peer->link_checks.has_failed = false;
         /* Event: Everything passes between this node and another one again. */
         gv_wire_log(gossip, GV_LOG_INFO, "link.recovered", peer->member.name);
     }
@@ -88,6 +97,8 @@ void gv_link_checks_on_packet(struct gv_gossip *gossip, struct gv_peer *from,
 /*
  * A session that has stalled is closed, and the next one tells why. If that opens, small messages
  * pass. If it then goes silent before its large PING is acknowledged, large ones do not.
+ * That holds until one is acknowledged. Such a path may also stall a handshake, so TCP then gets
+ * the time for a second attempt.
  */
 static void check_session(struct gv_gossip *gossip, struct gv_peer *peer)
 {
@@ -99,11 +110,12 @@ static void check_session(struct gv_gossip *gossip, struct gv_peer *peer)
     if (has_stalled) {
         set_result(gossip, peer, GV_LINK_LARGE, GV_LINK_FAILING);
     }
+    bool loses_large = peer->member.link.results[GV_LINK_LARGE] == GV_LINK_FAILING;
     if (*unheard_count == 0) {
         set_result(gossip, peer, GV_LINK_TCP, GV_LINK_OK);
-    } else if (*unheard_count >= FAILS_AFTER) {
+    } else if (*unheard_count >= (loses_large ? 2 * FAILS_AFTER : FAILS_AFTER)) {
         set_result(gossip, peer, GV_LINK_TCP, GV_LINK_FAILING);
-        set_result(gossip, peer, GV_LINK_LARGE, GV_LINK_UNKNOWN);
+        set_result(gossip, peer, GV_LINK_LARGE, loses_large ? GV_LINK_FAILING : GV_LINK_UNKNOWN);
     }
 }
 

@@ -24,6 +24,7 @@ struct gv_link_checks_peer {
     uint64_t large_at_ms;   /* when it was last sent a large PING */
     uint32_t udp_misses;    /* rounds in a row whose datagram got no ACK */
     uint32_t unheard_count; /* rounds in a row in which no session brought anything */
+    bool has_failed;        /* a check has, and not all have passed since */
 };
 
 struct gv_link_checks_session {

@@ -9,7 +9,7 @@
 #define URL_BYTES      (GV_GOSSIP_URL_MAX + 1)
 #define WAITING_MS     250  /* between passes while something waits */
 #define REFUTE_LATE_MS 1000 /* a node that does not list the worker may have an outdated list */
-#define OLD_AFTER_MS   5000 /* a member that has sent no list by then is of an old version */
+#define OLD_AFTER_MS   5000 /* a list that has not come by then is overdue */
 
 /* Versions up to this are before March 1970, so any record with a real time is newer. */
 #define PROVISIONAL_VERSION_MAX UINT32_MAX
@@ -31,7 +31,8 @@ struct pass {
     uint64_t now_ms;
     uint32_t silent_sources;
     bool lacks_a_list;
-    bool has_old_member;       /* its list has been missing for long */
+    bool has_overdue_list;     /* a list has been missing for long */
+    bool has_old_member;       /* that member's release publishes none */
     bool has_unmarking_member; /* it does not mark what operators write */
 };
 
@@ -275,7 +276,7 @@ static void remove_unlisted(const struct pass *pass, const struct gv_shared_reco
     bool may_be_listed = pass->lacks_a_list && watch->deleted_version_ms == 0;
     watch->may_be_operators |=
         pass->has_unmarking_member && record->worker->listed_as == 0 && watch->lister_boot_id == 0;
-    if (may_be_listed && pass->has_old_member) {
+    if (may_be_listed && pass->has_overdue_list) {
         watch->lister[0] = '\0'; /* it becomes an orphan when the last old member has gone */
         watch->unlisted_since_ms = 0;
     } else if (watch->unlisted_since_ms == 0) {
@@ -402,7 +403,10 @@ static void survey_members(struct pass *pass)
         pass->silent_sources |= peer->list.silent_sources;
         if (is_live(peer) && !has_list(peer)) {
             pass->lacks_a_list = true;
-            pass->has_old_member |= pass->now_ms >= peer->status_at_ms + OLD_AFTER_MS;
+            bool is_overdue = pass->now_ms >= peer->status_at_ms + OLD_AFTER_MS;
+            pass->has_overdue_list |= is_overdue;
+            /* A newer node's list can be missing too, if its links lose large packets. */
+            pass->has_old_member |= is_overdue && !gv_legacy_publishes_list(peer);
             pass->has_unmarking_member |= !gv_legacy_marks_operators(peer);
         }
     }

@@ -231,8 +231,7 @@ static bool screen(struct gv_link *link)
     return false;
 }
 
-/* End a session in which the peer broke the protocol, or refused this node. */
-static void abort_session(struct gv_link *link, const char *why, struct gv_slice reason)
+void gv_link_count_broken(const struct gv_link *link, const char *why, struct gv_slice reason)
 {
     struct gv_mesh *mesh = link->links->mesh;
     char addr[GV_ADDR_TEXT_BYTES];
@@ -249,8 +248,14 @@ static void abort_session(struct gv_link *link, const char *why, struct gv_slice
         gv_log(GV_LOG_WARN, "session.broken", GV_STR("peer", peer), GV_STR("why", why),
                GV_BYTES("said", reason), GV_FLAG("was_open", was_open));
     }
+}
+
+/* End a session in which the peer broke the protocol, or refused this node. */
+static void abort_session(struct gv_link *link, const char *why, struct gv_slice reason)
+{
+    gv_link_count_broken(link, why, reason);
     gv_link_note_failure(link, why, NULL);
-    if (link->outgoing && !was_open) {
+    if (link->outgoing && link->state != GV_LINK_OPEN) {
         gv_backoff_add(&link->links->backoff, &link->addr, now_ms());
     }
     gv_link_end(link);

@@ -60,7 +60,7 @@ static void drop_oldest_handshake(struct gv_links *links)
     {
         struct gv_link *link = GV_CONTAINER(at, struct gv_link, in_all);
         if (link->state == GV_LINK_HANDSHAKE && !link->outgoing) {
-            links->mesh->counters.refused_handshake += 1;
+            gv_link_count_broken(link, "too many unfinished handshakes", gv_slice_text(""));
             (void)gv_link_detach(link);
             gv_stream_close(link->stream);
             return;
@@ -182,9 +182,10 @@ bool gv_links_report(struct gv_links *links)
             has_reported = true;
         }
     }
-    while (links->failed.len >= sizeof(struct gv_addr)) {
+    struct gv_slice failed = gv_buf_slice(&links->failed);
+    if (failed.len >= sizeof(struct gv_addr)) {
         struct gv_addr addr;
-        memcpy(&addr, gv_buf_slice(&links->failed).data, sizeof addr);
+        memcpy(&addr, failed.data, sizeof addr);
         gv_buf_consume(&links->failed, sizeof addr);
         gv_gossip_closed(gossip, 0, &addr, false, gv_mesh_now());
         return true; /* the caller carries out the effects before the next one */
@@ -252,8 +253,10 @@ void gv_links_expire(struct gv_links *links)
         struct gv_link *link = GV_CONTAINER(at, struct gv_link, in_all);
         bool is_in_time = link->state == GV_LINK_OPEN || link->state == GV_LINK_ENDED ||
                           now - link->since_ms < GV_LINK_HANDSHAKE_MS;
+        if (!is_in_time && link->state == GV_LINK_HANDSHAKE) {
+            gv_link_count_broken(link, "handshake timed out", gv_slice_text(""));
+        }
         if (!is_in_time) {
-            links->mesh->counters.refused_handshake += link->state == GV_LINK_HANDSHAKE;
             gv_stream_close(link->stream); /* on_closed tells the engine */
         }
     }

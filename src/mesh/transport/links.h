@@ -68,6 +68,9 @@ void gv_link_flush(struct gv_link *link);
 void gv_link_end(struct gv_link *link);
 /** Keep why the link has failed. `advice`: see struct gv_link_failure. */
 void gv_link_note_failure(const struct gv_link *link, const char *text, const char *advice);
+/** Count a broken session or handshake, and log it, since the count raises an alarm. `reason` is
+ * what the peer has said. */
+void gv_link_count_broken(const struct gv_link *link, const char *why, struct gv_slice reason);
 
 /* ---- links.c ---- */
 /** Free the set when it is closing and its last link is gone; else do nothing. */

@@ -84,6 +84,37 @@ static void one_that_never_passed_a_large_message_is_a_failure_of_those(void)
     end();
 }
 
+static void a_new_session_is_no_recovery_before_a_large_message_has_passed(void)
+{
+    begin_healthy("a");
+    pass(7000);
+    CU_ASSERT_EQUAL(result("a", GV_LINK_TCP), GV_LINK_FAILING);
+    acknowledge_datagram("a");
+    gv_gossip_closed(here, 1, NULL, false, now);
+    connect_peer("a", 2, 20, 2);
+    pass(1000);
+    CU_ASSERT_EQUAL(result("a", GV_LINK_TCP), GV_LINK_OK);
+    CU_ASSERT_EQUAL(how_often("link.recovered"), 0);
+    acknowledge_large(2, "a");
+    acknowledge_large(2, "a");
+    CU_ASSERT_EQUAL(how_often("link.recovered"), 1);
+    end();
+}
+
+static void lost_large_messages_stay_the_fault_while_a_handshake_stalls(void)
+{
+    begin_with("a");
+    pass(3000);
+    CU_ASSERT_EQUAL(result("a", GV_LINK_LARGE), GV_LINK_FAILING);
+    gv_gossip_closed(here, 1, NULL, false, now);
+    pass(9000);
+    CU_ASSERT_EQUAL(result("a", GV_LINK_TCP), GV_LINK_OK);
+    pass(1000);
+    CU_ASSERT_EQUAL(result("a", GV_LINK_TCP), GV_LINK_FAILING);
+    CU_ASSERT_EQUAL(result("a", GV_LINK_LARGE), GV_LINK_FAILING);
+    end();
+}
+
 static void a_pause_of_this_node_fails_no_link(void)
 {
     begin_healthy("a");
@@ -129,5 +160,7 @@ GV_SUITE("gossip/link_checks", GV_CASE(nothing_is_ok_before_it_has_passed),
          GV_CASE(udp_fails_after_five_datagrams_and_recovers_with_one),
          GV_CASE(a_session_that_goes_silent_is_a_failure_of_tcp),
          GV_CASE(one_that_never_passed_a_large_message_is_a_failure_of_those),
+         GV_CASE(a_new_session_is_no_recovery_before_a_large_message_has_passed),
+         GV_CASE(lost_large_messages_stay_the_fault_while_a_handshake_stalls),
          GV_CASE(a_pause_of_this_node_fails_no_link),
          GV_CASE(a_member_that_is_gone_has_no_failing_link), GV_CASE(healthy_links_take_turns))

@@ -286,9 +286,24 @@ static void a_deletion_is_refuted_at_once_by_a_lister_and_after_a_second_by_othe
     }
 }
 
+static void a_member_whose_list_does_not_arrive_is_old_only_if_its_version_says_so(void)
+{
+    static const char *const versions[] = {"0.1.0", "0.2.0", "0.3.0", "0.6.0", "0.10.0", "1.0.0"};
+    for (size_t i = 0; i < sizeof versions / sizeof versions[0]; i++) {
+        begin_with("a");
+        memcpy(member_named("a")->version, versions[i], strlen(versions[i]) + 1);
+        list_here(0, 0);
+        reconcile_for(10000);
+        CU_ASSERT_TRUE(gv_gossip_lacks_a_list(here));
+        CU_ASSERT_EQUAL(gv_gossip_has_old_member(here), i < 2);
+        end();
+    }
+}
+
 static void a_member_without_a_list_may_list_anything_and_is_old_after_five_seconds(void)
 {
     begin_with("a");
+    memcpy(member_named("a")->version, "0.2.0", sizeof "0.2.0");
     list_here(0, 0);
     put_worker(URL, false, THEIRS);
     reconcile_for(4990);
@@ -399,6 +414,7 @@ GV_SUITE("gossip/reconciler", GV_CASE(a_write_that_fails_is_repeated_after_the_s
          GV_CASE(an_orphan_is_removed_after_the_settle_time_without_a_list),
          GV_CASE(a_list_withdraws_a_worker_unless_a_source_is_silent_since_a_restart),
          GV_CASE(a_deletion_is_refuted_at_once_by_a_lister_and_after_a_second_by_others),
+         GV_CASE(a_member_whose_list_does_not_arrive_is_old_only_if_its_version_says_so),
          GV_CASE(a_member_without_a_list_may_list_anything_and_is_old_after_five_seconds),
          GV_CASE(a_joining_node_writes_provisional_records_and_removes_nothing),
          GV_CASE(a_node_that_has_no_list_or_leaves_applies_no_rule),
