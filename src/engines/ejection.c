@@ -89,8 +89,8 @@ static void report_recovery(struct gv_health_check *check, const struct gv_worke
     if (serves && stall->since_ms != 0) {
         outlier->stalled_s = (uint32_t)((now_ms - stall->since_ms + 999) / 1000);
         *stall = (struct gv_stall_record){.ended_at_ms = now_ms};
-        /* Event: An engine was frozen or silent for about `seconds`, as when it compiles a kernel,
-         * and has recovered by itself. No action is needed. */
+        /* Event: An engine was frozen or silent for about `seconds`, as when it compiles a kernel
+         * or the network to it fails, and has recovered. No action is needed. */
         gv_log(GV_LOG_INFO, "worker.stalled", GV_STR("worker", check->url),
                GV_UINT("seconds", outlier->stalled_s));
     } else if (!serves || now_ms >= stall->ended_at_ms + STALL_SHOWN_MS) {

@@ -331,6 +331,37 @@ static void judge_outage(json_t *findings, const json_t *groups, const json_t *g
                              model, has_regular ? "regular workers" : "pairs"));
 }
 
+/* The words do not depend on whether the node that made the overview is among those that fail. */
+static void judge_partly_ready(json_t *findings, const json_t *worker)
+{
+    const struct gv_wording *row = &gv_catalogue[GV_FINDING_PARTLY_READY];
+    json_t *names = json_array();
+    json_t *places = json_array();
+    const char *node;
+    json_t *reason;
+    json_object_foreach(json_object_get(worker, "not_ready_on"), node, reason)
+    {
+        json_array_append_new(names, json_string(node));
+        json_array_append_new(
+            places, json_sprintf("%s (%s)", node,
+                                 gv_json_text(json_object_get(worker, "not_ready_on"), node)));
+    }
+    struct gv_json_list nodes = gv_json_join(names, SHOWN_MAX);
+    struct gv_finding finding = {
+        .severity = GV_SEVERITY_WARNING,
+        .id = GV_FINDING_PARTLY_READY,
+        .subject = json_sprintf("Workers are not ready on %s", nodes.text),
+        .title =
+            json_sprintf("Worker %s is not ready on %s", gv_json_text(worker, "url"), nodes.text),
+        .evidence = json_string(row->consequence),
+        .culprit = json_sprintf("Node%s %s.", json_array_size(places) > 1 ? "s" : "",
+                                gv_json_join(places, SHOWN_MAX).text),
+        .remedy = json_string(row->remedy)};
+    gv_findings_add(findings, finding);
+    json_decref(places);
+    json_decref(names);
+}
+
 static void judge_group(json_t *findings, const json_t *groups, const json_t *group)
 {
     const json_t *workers = json_object_get(group, "workers");
@@ -338,8 +369,13 @@ static void judge_group(json_t *findings, const json_t *groups, const json_t *gr
     for (size_t i = 0; i < json_array_size(workers); i++) {
         const json_t *worker = json_array_get(workers, i);
         bool is_failing = gv_json_is(worker, "state", "failing");
-        if (!gv_json_is(worker, "state", "ready") && !gv_json_is(worker, "state", "draining")) {
-            severity = GV_SEVERITY_CRITICAL;
+        if (gv_json_is(worker, "state", "ready") || gv_json_is(worker, "state", "draining")) {
+            continue;
+        }
+        severity = GV_SEVERITY_CRITICAL;
+        if (json_object_size(json_object_get(worker, "not_ready_on")) > 0) {
+            judge_partly_ready(findings, worker);
+        } else {
             add_counted(findings, is_failing ? GV_FINDING_WORKER_FAILING : GV_FINDING_NOT_READY,
                         GV_SEVERITY_WARNING, "",
                         describe_state("Worker", gv_json_text(worker, "url"), worker));
@@ -467,6 +503,18 @@ static bool serve_their_own_hosts(const json_t *overview)
     return are_ready;
 }
 
+/* Where nodes differ, `vinectl workers` may reach one that has no fault to show. */
+static json_t *complain_of_workers(const json_t *overview, size_t ready_count, size_t worker_count)
+{
+    const json_t *partly = gv_json_find(json_object_get(overview, "alarms"), "evidence",
+                                        gv_catalogue[GV_FINDING_PARTLY_READY].consequence);
+    return partly != NULL ? json_sprintf("%s; %zu of %zu workers are ready, seen from %s",
+                                         gv_json_text(partly, "title"), ready_count, worker_count,
+                                         gv_json_text(overview, "node"))
+                          : json_sprintf("%zu of %zu workers are ready; look at `vinectl workers`",
+                                         ready_count, worker_count);
+}
+
 json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
                            size_t failing_count, size_t worker_count)
 {
@@ -487,8 +535,7 @@ json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview,
     json_decref(own);
     if (text == NULL && (ready_count + failing_count < worker_count || worker_count == 0) &&
         !serve_their_own_hosts(overview)) {
-        text = json_sprintf("%zu of %zu workers are ready; look at `vinectl workers`", ready_count,
-                            worker_count);
+        text = complain_of_workers(overview, ready_count, worker_count);
     }
     /* Failed requests come last, because any of the above may be their cause. */
     bool is_failing = json_is_true(json_object_get(overview, "failing"));

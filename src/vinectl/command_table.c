@@ -54,8 +54,9 @@ static const struct command commands[] = {
      "  BLOCKS-HELD  how many blocks of the prompt the chosen worker had cached\n"
      "  COUNT  the number of similar events, or of equal decisions, in one row\n",
      false, top_command},
-    {"events", "", "recent events: failed workers and nodes, saturated models",
+    {"events", "", "recent events: failed workers, nodes and links, saturated models",
      "Lists the last 50 events, newest first, that the queried node has seen since its start. "
+     "A fault of another node's own link or route is listed only there. "
      "Similar events within 30 seconds share a row, which shows the first of them and their COUNT. "
      "The end of a problem has the LEVEL 'over'.\n",
      false, events_command},
@@ -101,6 +102,7 @@ static const struct command commands[] = {
     {"workers", "[add|drain|undrain|remove|wait]",
      "list the workers and their load; add, drain or remove one",
      "  workers [-o wide]  list the workers, as the queried node sees them\n"
+     "  workers --all-nodes  list them as each node sees them\n"
      "  workers add URL [FIELD=VALUE...]  add it on all nodes, and wait until it is ready\n"
      "  workers drain URL  send it no new requests, and wait until the engine may be stopped\n"
      "  workers undrain URL  send it requests again, and wait until it is ready\n"

@@ -83,7 +83,7 @@ static const struct entry flags[] = {
     {FILTERS, NULL, "--limit N", "in lists, only the first rows; 0 shows all"},
     {OUTPUT, NULL, "--no-headers", "tables without their header row"},
     {FLAGS, NULL, "--all-nodes",
-     "explain: on all nodes, side by side, the default; config, reload: on all nodes"},
+     "explain: on all nodes, side by side, the default; config, reload, workers: on all nodes"},
     {FLAGS, NULL, "--one-node", "explain: only on the queried node"},
     {FLAGS, NULL, "--gone", "nodes forget: all nodes that are dead or have left"},
     {FLAGS, NULL, "--deep", "diff: also compare the prefix trees"},
@@ -119,7 +119,7 @@ static const struct entry notes[] = {
      "in the response. Where that fails, it uses an address of the endpoint that leads to the same "
      "node."},
     {CONNECTION, NULL, "Which nodes are queried",
-     "By default, nodes, workers, tree, config and reload query one node. top and events query one "
+     "By default, nodes, workers, tree, events, config and reload query one node. top queries one "
      "node, which queries the others. A setting, or a change with --no-wait, is sent to one node "
      "and spread by the mesh. The other commands query every node."},
     {CONNECTION, NULL, "Unreachable nodes",

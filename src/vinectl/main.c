@@ -270,6 +270,11 @@ static enum outcome run(const struct context *context, const char *name)
     if (context->arg_count > 0 && !command->takes_words) {
         return usage("%s takes no argument: '%s'", name, context->args[0]);
     }
+    bool shows_one_node = command->run == events_command || command->run == tree_command ||
+                          (command->run == nodes_command && !context->wide);
+    if (context->all_nodes && shows_one_node && context->arg_count == 0) {
+        print_error("%s ignores --all-nodes; choose the node with --endpoint", name);
+    }
     bool is_live = command->run == top_command && terminal_is_screen() && !context->json;
     if (!context->watch && !is_live) {
         return command->run(context);

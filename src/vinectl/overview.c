@@ -358,7 +358,9 @@ static void print_alarm(const json_t *alarm)
 static bool is_about_state(const json_t *alarm)
 {
     const char *kind = text_of(alarm, "kind");
-    return kind[0] == '\0' || strcmp(kind, "worker") == 0 || strncmp(kind, "node", 4) == 0 ||
+    /* The line of a worker's state has no room for the nodes that are at fault. */
+    bool is_of_worker = strcmp(kind, "worker") == 0 && text_of(alarm, "culprit")[0] == '\0';
+    return kind[0] == '\0' || is_of_worker || strncmp(kind, "node", 4) == 0 ||
            strcmp(kind, "version") == 0 || strcmp(kind, "incomplete") == 0;
 }
 

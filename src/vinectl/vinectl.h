@@ -47,7 +47,7 @@ struct context {
     const char *after;       /* --after of models fallback; NULL: none */
     bool no_wait;            /* --no-wait of workers */
     bool gone;               /* --gone of nodes forget */
-    bool all_nodes;          /* --all-nodes of reload and config */
+    bool all_nodes;          /* --all-nodes of reload, config and workers */
     bool one_node;           /* --one-node of explain: only the endpoint's node */
     bool headers;            /* tables begin with the names of their columns */
     const char *keyring;     /* --mesh-keyring of keys install; NULL: none */

@@ -34,6 +34,14 @@ static bool shows(size_t host, const char *path, const char *words)
     return strstr(reply.body, words) != NULL;
 }
 
+static bool has_event(size_t host, const char *words)
+{
+    char endpoint[32];
+    (void)snprintf(endpoint, sizeof endpoint, "10.77.0.%zu", host + 1);
+    return gv_deployment_vinectl(&cluster, ARGS("events", "--endpoint", endpoint)) == 0 &&
+           said(words);
+}
+
 /* All checks have passed on all links. */
 static void await_health(int count)
 {
@@ -64,6 +72,7 @@ static void expect_everywhere(const char *const *words, int status_code)
     CU_ASSERT_FALSE(said("healthy: "));
     CU_ASSERT_EQUAL(await("doctor", words), 1);
     GV_AWAIT(shows(0, "/grapevine/v1/overview", words[0]));
+    GV_AWAIT(has_event(1, words[0]));
     gv_lan_enter(&cluster.lan, 1);
     GV_POLL(is_raised,
             gv_world_has_metric(&cluster.nodes[1], "gv_mesh_alarm{alarm=\"link_failing\"} 1"));
@@ -105,7 +114,51 @@ static void lost_large_packets_are_named_in_an_idle_cluster_too(void)
 
 static void blocked_udp_is_a_warning(void)
 {
-    try_fault("-p udp", ARGS("UDP does not pass", B_AND_C, "for UDP"), 0, "link.udp_failing");
+    try_fault("-p udp", ARGS("UDP does not pass", B_AND_C, "port 39527 between them for UDP"), 0,
+              "link.udp_failing");
+}
+
+static void a_host_that_gets_no_large_packets_is_named_also_beside_a_silent_node(void)
+{
+    gv_deployment_open(&cluster, 3, 1);
+    start_three(NULL);
+    gv_deployment_block(&cluster, 1, 0, "-m length --length 1401:");
+    gv_deployment_block(&cluster, 1, 2, "-m length --length 1401:");
+    (void)await("reachability", ARGS("node-b is part of all these links", "ping -M do", "DNS"));
+    CU_ASSERT_FALSE(gv_process_has_said(&cluster.nodes[1].process, "link.recovered"));
+    gv_process_kill(&cluster.nodes[2].process);
+    (void)await("reachability",
+                ARGS("DEGRADED: Large packets are lost between nodes; 0 one-sided"));
+    gv_deployment_close(&cluster);
+}
+
+static int ask(const char *endpoint, const char *command, const char *flag)
+{
+    return gv_deployment_vinectl(&cluster, ARGS("--endpoint", endpoint, command, flag));
+}
+
+static void a_node_without_a_route_to_an_engine_is_named_by_every_node(void)
+{
+    gv_deployment_open(&cluster, 3, 3);
+    start_three(ARGS("--health-check-interval-secs", "1", "--health-check-timeout-secs", "1"));
+    CU_ASSERT_EQUAL(ask("10.77.0.1", "workers", "--all-nodes"), 0);
+    gv_lan_run(&cluster.lan, 1, "iptables -A OUTPUT -p tcp --dport 9001 -j DROP");
+    GV_AWAIT(ask("10.77.0.2", "status", NULL) == 1 && said(" is not ready on node-b; "));
+    CU_ASSERT_TRUE(said("Check the route, the firewall"));
+    CU_ASSERT_EQUAL(ask("10.77.0.1", "status", NULL), 0);
+    CU_ASSERT_TRUE(said(" is not ready on node-b; ") && said("Check the route, the firewall"));
+    CU_ASSERT_TRUE(said("fail on 1 of 3 nodes (node-b)"));
+    CU_ASSERT_EQUAL(ask("10.77.0.1", "workers", "--all-nodes"), 1);
+    CU_ASSERT_TRUE(said("DEGRADED: 1 of 3 nodes lack workers: node-b"));
+    CU_ASSERT_EQUAL(ask("10.77.0.1", "events", "--all-nodes"), 0);
+    CU_ASSERT_TRUE(said("events ignores --all-nodes"));
+
+    /* An engine that no node reaches is itself the likely fault. */
+    gv_lan_run(&cluster.lan, 0, "iptables -A OUTPUT -p tcp --dport 9001 -j DROP");
+    gv_lan_run(&cluster.lan, 2, "iptables -A OUTPUT -p tcp --dport 9001 -j DROP");
+    GV_AWAIT(ask("10.77.0.1", "status", NULL) == 1 && said("look at `vinectl workers`"));
+    CU_ASSERT_FALSE(said("Check the route"));
+    gv_deployment_close(&cluster);
 }
 
 static void nodes_whose_default_routes_have_one_address_use_that_towards_their_seeds(void)
@@ -244,6 +297,8 @@ GV_VIRTUAL_SUITE("integration/netns_diagnosis", GV_CASE(a_pair_that_is_cut_is_na
                  GV_CASE(blocked_tcp_is_named_with_the_last_error),
                  GV_CASE(lost_large_packets_are_named_in_an_idle_cluster_too),
                  GV_CASE(blocked_udp_is_a_warning),
+                 GV_CASE(a_host_that_gets_no_large_packets_is_named_also_beside_a_silent_node),
+                 GV_CASE(a_node_without_a_route_to_an_engine_is_named_by_every_node),
                  GV_CASE(nodes_whose_default_routes_have_one_address_use_that_towards_their_seeds),
                  GV_CASE(a_hostname_that_resolves_to_loopback_is_not_advertised),
                  GV_CASE(nodes_behind_nat_are_told_to_advertise_the_mapped_port),

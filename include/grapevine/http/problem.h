@@ -102,9 +102,10 @@
       "See [admin-api.md](admin-api.md) for its methods.")                                         \
     X(REQUEST_TIMEOUT, 408, "timeout_error", "request_timeout",                                    \
       "the request did not arrive in time",                                                        \
-      "The client was too slow for --client-head-timeout-secs, --client-body-timeout-secs or "     \
-      "--client-body-min-rate.",                                                                   \
-      "Check that `Content-Length` is not larger than the body, or relax these options.")          \
+      "The client, or the network to it, was too slow for --client-head-timeout-secs, "            \
+      "--client-body-timeout-secs or --client-body-min-rate.",                                     \
+      "Check that the network passes large packets (MTU) and that `Content-Length` is not "        \
+      "larger than the body, or relax these options.")                                             \
     X(QUEUE_TIMEOUT, 408, "rate_limit_error", "queue_timeout",                                     \
       "the request timed out in the queue; try again later",                                       \
       "The request was queued for --queue-timeout-secs because of --max-concurrent-requests or "   \

@@ -23,13 +23,15 @@
 #include <string.h>
 
 #define WINDOW_MS_MIN 1000.0 /* the first request of a new node is no rate of hundreds */
+#define NODES_SHOWN   4
 
 /* These members of a report are for the judge, and too long for viewers. */
 static const char *const compared[] = {"status", "config", "keys"};
 
 struct gv_overview_worker {
     struct gv_figures per_second;
-    uint32_t avoiding_count; /* nodes */
+    json_t *avoiding;     /* owned, as the next one; the names of nodes, or NULL for none */
+    json_t *not_ready_on; /* the reason of each such node, or NULL for none */
 };
 
 enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin_parts *parts,
@@ -71,6 +73,10 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->histories);
     json_decref(overview->nodes);
     gv_symptoms_deinit(&overview->symptoms);
+    for (uint32_t i = 0; i < overview->view->count; i++) {
+        json_decref(overview->workers[i].avoiding);
+        json_decref(overview->workers[i].not_ready_on);
+    }
     gv_mem_free(GV_MEM_GENERAL, overview->workers);
 }
 
@@ -83,7 +89,8 @@ static struct gv_overview_worker *find_worker(const struct gv_overview *overview
     return worker != NULL ? &overview->workers[worker - overview->view->workers] : NULL;
 }
 
-static void add_to_workers(struct gv_overview *overview, json_t *report, double per_window)
+static void add_to_workers(struct gv_overview *overview, const char *node, json_t *report,
+                           double per_window)
 {
     const char *url;
     size_t at;
@@ -100,7 +107,17 @@ static void add_to_workers(struct gv_overview *overview, json_t *report, double 
     {
         struct gv_overview_worker *worker = find_worker(overview, json_string_value(value));
         if (worker != NULL) {
-            worker->avoiding_count += 1;
+            worker->avoiding = worker->avoiding != NULL ? worker->avoiding : json_array();
+            json_array_append_new(worker->avoiding, gv_dashboard_text(node));
+        }
+    }
+    json_object_foreach(json_object_get(report, "not_ready"), url, value)
+    {
+        struct gv_overview_worker *worker = find_worker(overview, url);
+        if (worker != NULL && json_is_string(value)) {
+            worker->not_ready_on =
+                worker->not_ready_on != NULL ? worker->not_ready_on : json_object();
+            json_object_set(worker->not_ready_on, node, value);
         }
     }
 }
@@ -173,7 +190,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     json_object_set(node, "queued", json_object_get(admission, "waiting_here"));
     gv_waiting_tenants_add(overview->tenants, admission);
     gv_symptoms_add(&overview->symptoms, report);
-    add_to_workers(overview, report, per_window);
+    add_to_workers(overview, name, report, per_window);
     add_to_failed_rates(overview->failed_rates, report, per_window);
     merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
@@ -231,9 +248,10 @@ static json_t *why_failing(const struct gv_overview *overview, const struct gv_w
 {
     const struct gv_overview_worker *sums = sums_of(overview, worker);
     const double *of = sums->per_second.of;
-    if (sums->avoiding_count > 0) {
-        return json_sprintf("requests or health checks fail on %u of %u nodes",
-                            sums->avoiding_count, overview->report_count);
+    if (sums->avoiding != NULL) {
+        return json_sprintf("requests or health checks fail on %zu of %u nodes (%s)",
+                            json_array_size(sums->avoiding), overview->report_count,
+                            gv_json_join(sums->avoiding, NODES_SHOWN).text);
     }
     double unhidden =
         gv_findings_count_failures(overview->symptoms.causes, GV_FAULT_SERVICE, worker->url);
@@ -264,6 +282,9 @@ static json_t *worker_json(const struct gv_overview *overview, const struct gv_w
     json_object_set_new(json, "reason",
                         failure != NULL ? failure
                                         : gv_dashboard_text(is_ready ? "" : worker->reason));
+    if (json_array_size(sums->avoiding) < overview->report_count) {
+        json_object_set(json, "not_ready_on", sums->not_ready_on);
+    }
     json_object_set_new(json, "listed_only_by", listers_json(overview, worker));
     json_object_set_new(json, "model_count", json_integer(worker->model_count));
     json_object_set_new(json, "in_flight",

@@ -133,9 +133,8 @@ static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv
     if (!belief.is_unsized && belief.trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) {
         return true;
     }
-    /* The cache may be larger than the engine says, so an overflow counts only with misses.
-     * Their moving average fades, but never reaches 0. */
-    return has_reuse && gv_contention_of(shared->load, worker->index) > 0.01 &&
+    /* The cache may be larger than the engine says, so an overflow counts only with misses. */
+    return has_reuse && gv_contention_of(shared->load, worker->index) > GV_SATURATION_CONTENTION &&
            gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
 }
 

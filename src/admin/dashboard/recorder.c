@@ -7,6 +7,7 @@
 #include "admin/prefill/prefill_report.h"
 #include "admin/verdict/findings.h"
 #include "grapevine/mesh/view.h"
+#include "grapevine/verdict/links.h"
 
 #include <string.h>
 
@@ -99,7 +100,18 @@ static void add_models(json_t *conditions, const struct gv_pressures *pressures)
     json_decref(saturated);
 }
 
-/* They follow from this node's own traffic, since nodes exchange no reports while nobody looks. */
+static void judge_own_links(json_t *findings, const struct gv_admin_parts *parts)
+{
+    json_t *nodes = json_pack("[{s:s, s:o*}]", "name", parts->shared->node_name, "status",
+                              gv_cluster_api_membership(parts));
+    json_t *observations = json_array();
+    gv_links_judge(findings, observations, nodes);
+    json_decref(observations);
+    json_decref(nodes);
+}
+
+/* They follow from this node's own traffic and links, since nodes exchange no reports while nobody
+ * looks. */
 static void add_findings(json_t *conditions, const struct gv_admin_parts *parts,
                          uint32_t node_count)
 {
@@ -118,6 +130,7 @@ static void add_findings(json_t *conditions, const struct gv_admin_parts *parts,
                                              parts->shared->config, parts->demand);
     gv_findings_of_targets(findings, attainment);
     json_decref(attainment);
+    judge_own_links(findings, parts);
     const char *subject;
     json_t *finding;
     json_object_foreach(findings, subject, finding)

@@ -121,6 +121,11 @@ static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings,
     return alarms;
 }
 
+static bool is_out(const struct gv_worker *worker)
+{
+    return worker->state == GV_WORKER_NOT_READY && !gv_worker_is_loopback_only(worker);
+}
+
 /* Each node has its own health checks and circuit breakers. */
 static json_t *avoided_json(const struct gv_proxy_shared *shared,
                             const struct gv_registry_view *view)
@@ -128,12 +133,26 @@ static json_t *avoided_json(const struct gv_proxy_shared *shared,
     json_t *urls = json_array();
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if ((worker->state == GV_WORKER_NOT_READY && !gv_worker_is_loopback_only(worker)) ||
+        if (is_out(worker) ||
             gv_breakers_state(shared->breakers, worker->index) != GV_BREAKER_CLOSED) {
             json_array_append_new(urls, json_string(worker->url));
         }
     }
     return urls;
+}
+
+/* A circuit breaker opens only at nodes that have sent requests, whereas all check the health. So
+ * only this shows that nodes differ in what they reach. */
+static json_t *not_ready_json(const struct gv_registry_view *view)
+{
+    json_t *reasons = json_object();
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (is_out(worker)) {
+            json_object_set_new(reasons, worker->url, gv_dashboard_text(worker->reason));
+        }
+    }
+    return reasons;
 }
 
 json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history)
@@ -164,6 +183,7 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_h
     gv_findings_of_engines(findings, parts, view, json);
     json_object_set_new(json, "findings", findings);
     json_object_set_new(json, "avoided", avoided_json(shared, view));
+    json_object_set_new(json, "not_ready", not_ready_json(view));
     json_object_set_new(json, "tenants", gv_spending_report(now_ms));
     json_object_set_new(json, "overflow", gv_overflow_report());
     if (with_history) {

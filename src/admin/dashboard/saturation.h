@@ -20,10 +20,11 @@
 #define GV_SATURATION_BEGIN_MS      5000
 #define GV_SATURATION_END_MS        10000
 #define GV_SATURATION_KV_FULL       0.9
-#define GV_SATURATION_SLOWNESS      1.5 /* time per token, over that of the other workers */
-#define GV_SATURATION_BACKLOG       4   /* requests at a worker, over those at each other one */
-#define GV_SATURATION_OVERFLOW      1.2 /* a working set, over its cache */
-#define GV_SATURATION_TRUST         0.5 /* see routing/estimation/estimator.h */
+#define GV_SATURATION_SLOWNESS      1.5  /* time per token, over that of the other workers */
+#define GV_SATURATION_BACKLOG       4    /* requests at a worker, over those at each other one */
+#define GV_SATURATION_OVERFLOW      1.2  /* a working set, over its cache */
+#define GV_SATURATION_CONTENTION    0.01 /* a moving average of misses, which never reaches 0 */
+#define GV_SATURATION_TRUST         0.5  /* see routing/estimation/estimator.h */
 
 /* Of two that apply, the later one is named: more engines would only hide it. */
 enum gv_saturation_cause {

@@ -236,6 +236,7 @@ static enum outcome report(const struct context *context, const struct answers *
     }
     check_pairs(context, answers, &findings);
     json_t *links = judge_links(answers);
+    const char *title = text_of(json_array_get(links, 0), "title");
     bool are_all_alive = findings.one_sided + findings.disconnected + findings.silent == 0;
     bool good = are_all_alive && json_array_size(links) == 0;
     if (!context->json) {
@@ -251,11 +252,12 @@ static enum outcome report(const struct context *context, const struct answers *
     } else if (good) {
         print_line(stdout, "healthy: all %zu nodes reach each other", answers->answered);
     } else if (are_all_alive) {
-        print_verdict_line(answers, "DEGRADED: %s", text_of(json_array_get(links, 0), "title"));
+        print_verdict_line(answers, "DEGRADED: %s", title);
     } else {
         print_verdict_line(answers,
-                           "DEGRADED: %zu one-sided pairs, %zu pairs apart, %zu nodes silent",
-                           findings.one_sided, findings.disconnected, findings.silent);
+                           "DEGRADED: %s%s%zu one-sided pairs, %zu pairs apart, %zu nodes silent",
+                           title, title[0] != '\0' ? "; " : "", findings.one_sided,
+                           findings.disconnected, findings.silent);
     }
     json_decref(links);
     json_decref(findings.list);

@@ -2,6 +2,7 @@
  * workers.c - vinectl workers: the workers with their state, load and cached blocks; with -o wide
  * also the load that each engine reported last, and its data-parallel ranks.
  */
+#include "grapevine/verdict/json.h"
 #include "vinectl/ask.h"
 #include "vinectl/commands/worker_ranks.h"
 #include "vinectl/commands/worker_verbs.h"
@@ -11,6 +12,9 @@
 
 #include <stdio.h>
 #include <string.h>
+
+#define WORKERS_PATH "/grapevine/v1/workers"
+#define NODES_SHOWN  5
 
 /* The engine's kind, capacity and reported load, as "3 running, 1 waiting, 2 foreign, 45 % of
  * tokens", with the age of the report. */
@@ -227,13 +231,9 @@ static void init_table(struct table *table, bool is_wide)
     table->optional = optional;
 }
 
-static enum outcome list(const struct context *context)
+/* Judge the view of one node, and leave the selected workers in it. The caller prints JSON. */
+static enum outcome show(const struct context *context, json_t *json)
 {
-    enum outcome outcome = OUTCOME_OK;
-    json_t *json = ask_one(context, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &outcome);
-    if (json == NULL) {
-        return outcome;
-    }
     struct table table;
     init_table(&table, context->wide);
     size_t ready = 0;
@@ -266,12 +266,10 @@ static enum outcome list(const struct context *context)
         total += strcmp(text_of(worker, "status"), "draining") != 0; /* which is no fault */
     }
     bool good = total > 0 && ready == total && avoided == 0;
-    outcome = good ? OUTCOME_OK : OUTCOME_DEGRADED;
+    enum outcome outcome = good ? OUTCOME_OK : OUTCOME_DEGRADED;
     if (!selection_apply(&context->selection, &table, json_object_get(json, "workers"))) {
         outcome = OUTCOME_USAGE;
-    } else if (context->json) {
-        print_json(json_incref(json));
-    } else {
+    } else if (!context->json) {
         table_print(&table, context->headers);
         print_line(stdout, "%s: %zu of %zu workers ready, seen from %s%s",
                    good ? "healthy" : "DEGRADED", ready, total, text_of(json, "node"),
@@ -282,7 +280,69 @@ static enum outcome list(const struct context *context)
         }
     }
     table_deinit(&table);
+    return outcome;
+}
+
+static enum outcome list_one(const struct context *context)
+{
+    enum outcome outcome = OUTCOME_OK;
+    json_t *json = ask_one(context, WORKERS_PATH, gv_slice_of(NULL, 0), &outcome);
+    if (json == NULL) {
+        return outcome;
+    }
+    outcome = show(context, json);
+    if (context->json && outcome != OUTCOME_USAGE) {
+        print_json(json_incref(json));
+    }
     json_decref(json);
+    return outcome;
+}
+
+/* `degraded` has the names of the nodes that cannot use all workers. */
+static void conclude(const struct context *context, const struct answers *answers,
+                     const json_t *degraded)
+{
+    if (context->json) {
+        /* The members of one node's view stay, since scripts may read them with this flag too. */
+        json_t *json = json_pack("{s:o}", "nodes", answers_json(answers));
+        json_object_update_new(json, json_deep_copy(answers_own(answers)));
+        print_verdict_json(answers, json);
+    } else if (json_array_size(degraded) > 0) {
+        print_verdict_line(answers, "DEGRADED: %zu of %zu nodes lack workers: %s",
+                           json_array_size(degraded), answers->answered,
+                           gv_json_join(degraded, NODES_SHOWN).text);
+    } else {
+        print_verdict_line(answers, "%s: all workers are ready on %zu nodes", verdict_word(answers),
+                           answers->answered);
+    }
+}
+
+static enum outcome list_all(const struct context *context)
+{
+    struct answers answers;
+    enum outcome outcome = OUTCOME_OK;
+    if (!ask_all(context, WORKERS_PATH, gv_slice_of(NULL, 0), &answers, &outcome)) {
+        return outcome;
+    }
+    json_t *degraded = json_array();
+    for (size_t i = 0; i < answers.count && outcome != OUTCOME_USAGE; i++) {
+        if (answers.items[i].json == NULL) {
+            continue;
+        }
+        outcome = show(context, answers.items[i].json);
+        if (outcome == OUTCOME_DEGRADED) {
+            json_array_append_new(degraded, json_string(answers.items[i].node));
+        }
+        if (!context->json) {
+            putchar('\n');
+        }
+    }
+    if (outcome != OUTCOME_USAGE) {
+        conclude(context, &answers, degraded);
+        outcome = answers_outcome(&answers, json_array_size(degraded) == 0);
+    }
+    json_decref(degraded);
+    answers_deinit(&answers);
     return outcome;
 }
 
@@ -293,5 +353,7 @@ enum outcome workers_command(const struct context *context)
                     context->args[0]);
         return OUTCOME_USAGE;
     }
-    return context->arg_count == 0 ? list(context) : worker_verb(context);
+    return context->arg_count > 0 ? worker_verb(context)
+           : context->all_nodes   ? list_all(context)
+                                  : list_one(context);
 }

@@ -117,6 +117,40 @@ static void a_partition_has_two_sides_and_a_restart_is_none(void)
     expect((struct scene){5, .cut_off = 3, .restarted = ~0U}, GV_FINDING_NOT_ALIVE, "", "", "");
 }
 
+static void the_remedy_of_links_has_their_ports_and_the_node_that_all_share(void)
+{
+    static const struct {
+        const char *links; /* two letters for each */
+        const char *remedy;
+    } rows[] = {{"ab", "Open the mesh port 7000 between"},
+                {"abba", "Open the mesh port 7000 between"},
+                {"acbc", "c is part of all these links, so look at its host first. Open the mesh "
+                         "port 7000 between"},
+                {"abacbc", "Open the mesh port 7000 between"},
+                {"abcd", "Open the mesh port 7000, 7001 between"}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        json_t *nodes = json_array();
+        for (const char *link = rows[i].links; link[0] != '\0'; link += 2) {
+            json_array_append_new(nodes,
+                                  json_pack("{s:s#, s:{s:[{s:s#, s:s, s:{s:s}}]}}", "name", link, 1,
+                                            "status", "members", "name", link + 1, 1, "address",
+                                            link[1] == 'd' ? "[::1]:7001" : "10.0.0.1:7000", "link",
+                                            "udp", "failing"));
+        }
+        struct gv_judge judge;
+        gv_judge_init(&judge, json_object(), nodes);
+        const json_t *seen = json_array_get(judge.observations, 0);
+        const char *remedy = gv_json_text(seen, "remedy");
+        CU_ASSERT_EQUAL(strncmp(remedy, rows[i].remedy, strlen(rows[i].remedy)), 0);
+        CU_ASSERT_PTR_NULL(json_object_get(seen, "ends"));
+        CU_ASSERT(
+            gv_json_is(json_object_get(judge.findings, gv_catalogue[GV_FINDING_LINK_NO_UDP].title),
+                       "remedy", remedy));
+        gv_judge_deinit(&judge);
+        json_decref(nodes);
+    }
+}
+
 /* A node finds `id`, and `status` has found nothing by itself. */
 static void check_row(enum gv_finding_id id)
 {
@@ -168,5 +202,6 @@ static void a_list_counts_the_texts_that_it_has_no_room_for(void)
 
 GV_SUITE("admin/judge", GV_CASE(the_odd_node_is_named_in_clusters_of_any_size),
          GV_CASE(a_partition_has_two_sides_and_a_restart_is_none),
+         GV_CASE(the_remedy_of_links_has_their_ports_and_the_node_that_all_share),
          GV_CASE(the_views_agree_on_every_finding_of_the_catalogue),
          GV_CASE(a_list_counts_the_texts_that_it_has_no_room_for))

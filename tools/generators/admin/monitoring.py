@@ -148,6 +148,9 @@ SCHEMAS: dict[str, Json] = {
                 ),
                 reason=text(),
                 since_ms=SINCE,
+                not_ready_on=Maybe(
+                    mapping(text(), "While other nodes use it: the reason of each node on which it is not ready.")
+                ),
                 listed_only_by=text("The nodes that list it, if not all do; else empty."),
                 model_count=integer(),
                 in_flight=integer(),
@@ -279,6 +282,7 @@ SCHEMAS: dict[str, Json] = {
         attainment=foreign("Counts of requests with a TTFT target, by its source, the model and the tenant."),
         waits=foreign("Counts of requests without a first token, by model and place, with their senders."),
         avoided=array(text(), "Workers whose health checks fail here, or whose circuit breaker is not closed."),
+        not_ready=mapping(text(), "The reason of each worker that is not ready here, by URL."),
         prefill=Maybe(foreign("The sums of this node's models and senders, by the cause of prefill.")),
         sessions=Maybe(text("For each session, its id, rank and state in 8, 13 and 1 hexadecimal digits.")),
         overflow=foreign("This node's `gv_fallback_requests_total` and `gv_fallback_tokens_total`."),
