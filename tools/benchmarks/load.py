@@ -10,10 +10,12 @@ from lib.driver import Driver, check_names
 from lib.load.contenders import DEFAULT, OFF, OURS, RELEASE, ROUND_ROBIN, Contender
 from lib.load.fleets.simulated_gpus import DEFAULT_ENGINE
 from lib.load.plan import Plan
-from lib.load.store import Store
-from lib.load.suites import calibration, suite
+from lib.load.reports import manual
+from lib.load.store import RESULTS, Store
+from lib.load.suites import calibration, rivals_report, suite
 from lib.load.suites import h100 as fixed
 from lib.load.suites import rivals as contest
+from lib.run import BenchmarkError
 
 DRIVER = Driver(__doc__, "grapevine", "replay")
 
@@ -95,10 +97,15 @@ def rivals(
     again: bool = False,
     report: bool = False,
     logs: Path | None = None,
+    docs: bool = False,
 ) -> None:
     """Grapevine with its defaults beside tuned rivals: one router each, and three with skewed tenants and a kill.
     tools/benchmarks/rivals.md has the method. --at-once fleets run side by side, and the other options are those of
-    h100. With --keep tools/benchmarks/results, --again --contenders grapevine measures only Grapevine anew."""
+    h100. --docs keeps the points in tools/benchmarks/results, and writes that page's tables and the README's chart.
+    With it, --again --contenders grapevine measures only Grapevine anew."""
+    if docs and keep:
+        raise BenchmarkError(f"--docs keeps the points in {RESULTS}: leave out --keep")
+    keep = RESULTS if docs else keep
     check_names("--loads", loads, list(contest.LOADS))
     check_names("--contenders", contenders, list(contest.VARIANTS))
     store = Store(keep / contest.SUITE.file if keep else None, takes_invalid=DRIVER.is_short)
@@ -108,7 +115,9 @@ def rivals(
         if not report:
             suite.measure(plan, store, again, logs)
     finally:
-        print(contest.report(choices, plan, store.records))
+        print(rivals_report.report(choices, plan, store.records))
+    if docs:
+        manual.write(rivals_report.PAGE, rivals_report.files())
     suite.check_complete(plan.missing(store.records))
 
 

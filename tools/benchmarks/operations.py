@@ -103,10 +103,12 @@ def disruptions(
     points = [(name, load) for load in loads for name in EVENTS if name in wanted]
     print(f"{len(points)} runs of {warm_up + seconds:g} s", file=sys.stderr)
     with multiprocessing.get_context("fork").Pool(at_once, maxtasksperchild=1) as pool:
-        records = dict(zip(points, pool.starmap(measure, [(*point, plan) for point in points], 1), strict=True))
-        # Leaving the block sends SIGTERM, which a worker that is just being forked can miss.
+        results = pool.starmap_async(measure, [(*point, plan) for point in points], 1)
+        # Leaving the block sends SIGTERM, which a worker that is just being forked can miss. So the workers end
+        # first, also if a run has failed.
         pool.close()
         pool.join()
+    records = dict(zip(points, results.get(), strict=True))
     rows = []
     for (name, load), record in records.items():
         rows.append([f"{load:g}", *cells_of(name, record, records[twin_of(name), load], seconds)])

@@ -13,7 +13,7 @@ from lib.load.contenders import DEFAULT, NATIVE_THUNDERAGENT, TWO_TIER, Contende
 from lib.load.figures import Figures
 from lib.load.point import Point
 from lib.load.store import RESULTS, Record, Store
-from lib.load.suites import rivals
+from lib.load.suites import rivals, rivals_report
 from lib.load.tuning import ON_H100, SEEDS
 from lib.load.workloads.client import Client
 from lib.load.workloads.own import Skewed
@@ -27,6 +27,12 @@ ALL = rivals.choices(rivals.LOADS, rivals.VARIANTS, 3)
 class Plans(unittest.TestCase):
     def test_the_published_runs_are_complete(self) -> None:
         self.assertEqual(rivals.plan(ALL, 240, 3).missing(Store(RESULTS / rivals.SUITE.file).records), [])
+
+    def test_the_page_and_the_chart_are_what_the_data_gives(self) -> None:
+        files = rivals_report.files()
+        self.assertEqual(list(files), [rivals_report.PAGE, rivals_report.CHART])
+        for path, text in files.items():
+            self.assertEqual(path.read_text(), text, "tools/bench load rivals --docs --report writes it")
 
     def test_grapevine_alone_is_measured_anew_on_default_engines_and_side_by_side(self) -> None:
         plan = rivals.plan(rivals.choices(rivals.LOADS, [DEFAULT], 3), 240, 3)

@@ -1,4 +1,4 @@
-"""Line charts and scatter plots as SVG."""
+"""Line charts, scatter plots and bar charts as SVG."""
 
 import itertools
 import math
@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from html import escape
 from typing import NamedTuple
+
+from .spread import Runs
 
 WIDTH, HEIGHT = 720, 440
 LEFT, RIGHT, TOP, BOTTOM = 64, 696, 104, 386  # of the plot
@@ -51,12 +53,17 @@ def _up(axis: Axis, y: float) -> float:
     return BOTTOM - (BOTTOM - TOP) * axis.share(y)
 
 
+def _svg(labels: Labels, parts: Sequence[str]) -> str:
+    size = f'width="{WIDTH}" height="{HEIGHT}" viewBox="0 0 {WIDTH} {HEIGHT}"'
+    head = [f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13" fill="#222">']
+    head += [f"<title>{escape(labels.title)}</title>", f'<rect width="{WIDTH}" height="{HEIGHT}" fill="#fff"/>']
+    head += [_text(MARGIN, 28, labels.title, "start", ' font-size="17" font-weight="bold"')]
+    return "\n".join([*head, _text(MARGIN, 50, labels.subtitle, "start"), *parts, "</svg>\n"])
+
+
 def _draw(curves: Curves, labels: Labels, x_axis: Axis, y_axis: Axis, mark: list[str]) -> str:
     """An empty curve is not shown but keeps its colour, so that a name has the same one in every chart."""
-    parts = [f"<title>{escape(labels.title)}</title>"]
-    parts += [f'<rect width="{WIDTH}" height="{HEIGHT}" fill="#fff"/>']
-    parts += [_text(MARGIN, 28, labels.title, "start", ' font-size="17" font-weight="bold"')]
-    parts += [_text(MARGIN, 50, labels.subtitle, "start"), _text((LEFT + RIGHT) / 2, HEIGHT - 12, labels.x)]
+    parts = [_text((LEFT + RIGHT) / 2, HEIGHT - 12, labels.x)]
     parts += [_text(-(TOP + BOTTOM) / 2, MARGIN + 4, labels.y, more=' transform="rotate(-90)"')]
     parts += [_text(_across(x_axis, x), BOTTOM + 20, f"{x:g}") for x in x_axis.ticks]
     for value in y_axis.ticks:
@@ -72,9 +79,7 @@ def _draw(curves: Curves, labels: Labels, x_axis: Axis, y_axis: Axis, mark: list
             parts += [f'<circle cx="{x:.0f}" cy="{y:.0f}" r="3.5" fill="{colour}"/>' for x, y in points]
             parts += [_text(legend_x + 34, LEGEND_Y, name, "start")]
             legend_x += 60 + LETTER_WIDTH * len(name)
-    size = f'width="{WIDTH}" height="{HEIGHT}" viewBox="0 0 {WIDTH} {HEIGHT}"'
-    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13" fill="#222">'
-    return "\n".join([head, *parts, "</svg>\n"])
+    return _svg(labels, parts)
 
 
 def line_chart(lines: Mapping[str, Mapping[int, float]], labels: Labels) -> str:
@@ -169,6 +174,34 @@ def dot_chart(curve_name: str, curve: Sequence[Dot], groups: Sequence[Sequence[D
         parts += [_leader_line(boxes[dot], room, colour)]
         parts += [_text(room.x, room.y + 4, dot.name, more=f' fill="{colour}"')]
     return _draw({curve_name: [(dot.x, dot.y) for dot in curve]}, labels, x_axis, y_axis, parts)
+
+
+@dataclass(frozen=True)
+class Bar:
+    name: str
+    runs: Runs
+    note: str  # stands in a column at the right
+    is_ours: bool
+
+
+def bar_chart(bars: Sequence[Bar], labels: Labels) -> str:
+    """The longest bar is at the top. It ends at the median, and a line spans the runs. `labels.y` heads the notes."""
+    left = MARGIN + LETTER_WIDTH * max(len(bar.name) for bar in bars)
+    right = RIGHT - LETTER_WIDTH * (len(labels.y) + len(" 1,000 "))
+    scale = (right - left) / (max(bar.runs.values[-1] for bar in bars) or 1)
+    top = LEGEND_Y + LINE_HEIGHT / 2
+    pitch = (HEIGHT - MARGIN - top) / len(bars)
+    bold = ' font-weight="bold"'
+    parts = [_text(left, LEGEND_Y, labels.x, "start", bold), _text(RIGHT, LEGEND_Y, labels.y, "end", bold)]
+    for row, bar in enumerate(sorted(bars, key=lambda bar: -bar.runs.median)):
+        y, weight = top + pitch * (row + 0.5), bold if bar.is_ours else ""
+        low, middle, high = (left + scale * x for x in (bar.runs.values[0], bar.runs.median, bar.runs.values[-1]))
+        colour = STROKES[0][0] if bar.is_ours else "#bbb"
+        parts += [f'<path d="M{left} {y:.0f}H{middle:.0f}" stroke="{colour}" stroke-width="{pitch * 0.65:.0f}"/>']
+        parts += [f'<path d="M{low:.0f} {y - 4:.0f}v8m0 -4H{high:.0f}m0 -4v8" fill="none" stroke="#222"/>']
+        parts += [_text(left - 8, y + 4, bar.name, "end", weight), _text(RIGHT, y + 4, bar.note, "end", weight)]
+        parts += [_text(high + 6, y + 4, f"{bar.runs.median:,.0f}", "start", weight)]
+    return _svg(labels, parts)
 
 
 def _axis_from_zero(highest: float) -> Axis:

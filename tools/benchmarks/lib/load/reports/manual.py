@@ -15,11 +15,11 @@ IMAGES = Path("docs/images")
 RUNS = 3  # of a comparison with rivals, with the seeds from 1
 
 
-def with_block(page: Path, command: str, blocks: Iterable[str]) -> str:
-    """The page with these blocks between the two marks of a command."""
+def with_block(page: Path, command: str, blocks: Iterable[str], content: str = "") -> str:
+    """The page with these blocks between the two marks of a command. `content` stands for what its file has."""
     begin, end, text = f"<!-- tools/bench {command} --docs -->\n", "<!-- end -->\n", "\n\n".join(filter(None, blocks))
     place = re.compile(f"{re.escape(begin)}.*?{re.escape(end)}", re.DOTALL)
-    content, count = place.subn(lambda _: f"{begin}\n{text}\n\n{end}", page.read_text())
+    content, count = place.subn(lambda _: f"{begin}\n{text}\n\n{end}", content or page.read_text())
     if count != 1:
         raise BenchmarkError(f"{page} must have the line {begin.strip()} once, and {end.strip()} after it")
     return content

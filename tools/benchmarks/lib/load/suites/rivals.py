@@ -1,10 +1,8 @@
 """The loads of `tools/bench load rivals`, and the engines that each rival gets. rivals.md has the method."""
 
-import math
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
-from ...table import markdown
 from ..contenders import (
     ADMISSION,
     DEFAULT,
@@ -20,22 +18,7 @@ from ..contenders import (
 from ..fleets.simulated_gpus import TELLING, WINDOW, SimulatedGpus
 from ..plan import Plan, Setup
 from ..point import Pair, Point
-from ..reports.spread import Runs
-from ..reports.tables import (
-    CACHED,
-    FAILED,
-    LONGEST,
-    MEDIAN,
-    PER_MINUTE,
-    RUNS,
-    TAIL,
-    TOKENS,
-    Column,
-    Columns,
-    row_for_each,
-)
-from ..store import Record, Records
-from ..tuning import SEATS, SEEDS, THUNDERAGENT_FULL
+from ..tuning import SEATS, THUNDERAGENT_FULL
 from ..workloads.own import Crowd, Skewed
 from .h100 import AGENTS, SECONDS
 from .suite import Choice, Load, Suite
@@ -108,39 +91,3 @@ def plan(chosen: Sequence[Choice], seconds: float, jobs: int) -> Plan:
     plans = [each.plan(seconds) for each in chosen]
     points = sorted((point for each in plans for point in each.points), key=lambda point: point.fleet)
     return Plan(points, plans[0].setups, jobs, multiplies_fleets=True)
-
-
-def _with_range(title: str, value: Callable[[Record], float]) -> Column:
-    def cell(records: Sequence[Record]) -> str:
-        runs = Runs.of(map(value, records))
-        return f"{runs.median:.0f}" + (f" ({runs.values[0]:.0f}-{runs.values[-1]:.0f})" if len(records) > 1 else "")
-
-    return Column(title, cell)
-
-
-def _of_phase(phase: str) -> list[Column]:
-    def tokens(record: Record, tenants: str) -> float:
-        return sum(record.players[f"{each} {phase}"].output_tokens_per_s or 0 for each in tenants)
-
-    return [
-        _with_range(f"tokens/s {phase}", lambda each: tokens(each, "ab")),
-        _with_range(f"a's share {phase}, %", lambda each: 100 * tokens(each, "a") / (tokens(each, "ab") or math.inf)),
-    ]
-
-
-def report(chosen: Sequence[Choice], whole: Plan, records: Records) -> str:
-    """A table for each load, and one of all trials."""
-    rate = _with_range(TOKENS.title, lambda each: each.figures.output_tokens_per_s or 0)
-    turns = _with_range(PER_MINUTE.title, lambda each: each.figures.per_s * 60)
-    hits = _with_range(CACHED.title, lambda each: (each.figures.cached_share or 0) * 100)
-    flags = Column("tuning", lambda runs: runs[0].point.contender.tuning or "-")
-    columns: Columns = [rate, turns, hits, MEDIAN, TAIL, LONGEST, FAILED, RUNS]
-    tables = []
-    for choice in chosen:
-        phases = [*_of_phase("before"), *_of_phase("after")] if isinstance(choice.loads[0].workload, Skewed) else []
-        tables.append(row_for_each(choice.grid(records), [*columns, *phases, flags]))
-    trials = (each.point(tuning, SEEDS[0]) for each in whole.tunings(records) for tuning in each.candidates)
-    grid = {("trial", point.contender): [records[point]] for point in trials if point in records}
-    tables.append(row_for_each(grid, [*columns, flags]))
-    note = "Figures are medians of the runs, with their range. The engines are real vLLM on simulated H100s."
-    return "\n\n".join([*(markdown(heads, rows) for heads, rows in tables if rows), note])
