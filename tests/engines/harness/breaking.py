@@ -18,6 +18,7 @@ from harness.case import FailedError, expect
 from harness.engines import Engine
 from harness.fleet import Fleet, as_sglang_pairs, mesh
 from harness.relay import Plan, Relay
+from harness.scripts import SCRIPTS
 from harness.streams import Said
 from launcher.cluster import Node
 from launcher.process import wait_for
@@ -66,7 +67,10 @@ class Trial:
         if not has_calls or said.without_text() != whole.without_text():
             return False
         sent = streams.read(self.path, self.plan.last, self.engine)
-        return whole.text().startswith(said.text().rstrip()) and said.text().endswith(sent.text())
+        # A busy engine may have lost the text behind the call in every undisturbed response.
+        afterword = SCRIPTS["SAY_AFTERWORD"].afterword
+        spoken = whole.text() if afterword in whole.text() else whole.text() + afterword
+        return spoken.startswith(said.text().rstrip()) and said.text().endswith(sent.text())
 
     def said(self, whole: Said, *, parser_varies: bool = False) -> Said:
         """It equals `whole`, or is a beginning of it and an error with a documented reason. Else the test fails."""

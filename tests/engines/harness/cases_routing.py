@@ -15,6 +15,8 @@ from harness.fleet import Fleet
 FALSE_WARNINGS = ["its cache was emptied", "is its prefix caching off?"]
 CLIENTS = 28
 SHARED_S = 60.0
+# Nodes evict no entry that is younger than 10 s, and a fast machine sends a round of prompts in less.
+EVICTABLE_AFTER_S = 11.0
 
 
 def converse(fleet: Fleet, number: int, turns: int, choices: list[str] = SHORT) -> list[str]:
@@ -149,7 +151,9 @@ def prompts_in_rotation_are_not_predicted(fleet: Fleet) -> str:
     """Each prompt returns after all others, when the engines have long dropped it."""
     before = fleet.total("gv_cached_tokens_predicted_total")
     log_bytes = len(fleet.log())
-    ask_prompts(fleet, list(range(200, 317)) * 3)
+    for _ in range(3):
+        ask_prompts(fleet, list(range(200, 317)))
+        time.sleep(EVICTABLE_AFTER_S)
     predicted = fleet.total("gv_cached_tokens_predicted_total") - before
     sent = 117 * 2 * 560
     said = f"{predicted:.0f} of {sent} repeated tokens predicted as cached"

@@ -125,7 +125,8 @@ def a_step_runs(fleet: Fleet) -> str:
         ):
             answer = ask(port, f"/v1/rl/engine/{path}?selector=engine=sglang", body)
             expect(answer.status == 200, f"{path} got {answer.status}: {answer.body[:400]!r}")
-        flushed = ask(ports[0], "/flush_cache", {})
+        # Without the timeout, SGLang refuses if a health check has just made it generate a token.
+        flushed = ask(ports[0], "/flush_cache?timeout=30", {})
         expect(flushed.status == 200, f"the flush got {flushed.status}: {flushed.body[:300]!r}")
         (listed,) = ask(ports[1], "/v1/rl/workers").json()["workers"]
         expect((listed["weight_version"], listed["tp_size"]) == ("step-1", 1), f"the engine is listed as {listed}")
