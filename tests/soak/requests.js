@@ -1,5 +1,5 @@
 // What clients ask.
-import { deflateSync, gzipSync } from 'node:zlib';
+import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { PATHS, question, saidIn } from '../e2e/turns.js';
 import { MANNERS, PROTOCOLS } from './clients.js';
 import { CALLERS, NAMES, PRIVATE_WORD, TURN_COUNT, mayUse } from './features.js';
@@ -73,23 +73,11 @@ export const APIS = {
   },
 };
 
-// A frame of Zstandard whose blocks are stored as they are (RFC 8878), since Node 20 cannot compress so.
-const zstdOf = (bytes) => {
-  const blockBytes = 128 * 1024;
-  const parts = [Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x38])];
-  for (let at = 0; at < bytes.length; at += blockBytes) {
-    const [head, block] = [Buffer.alloc(3), bytes.subarray(at, at + blockBytes)];
-    head.writeUIntLE((block.length << 3) | (at + blockBytes >= bytes.length ? 1 : 0), 0, 3);
-    parts.push(head, block);
-  }
-  return Buffer.concat(parts);
-};
-
 export const CODINGS = {
   identity: { weight: 9, pack: (bytes) => bytes },
   gzip: { weight: 1, pack: gzipSync },
   deflate: { weight: 1, pack: deflateSync },
-  zstd: { weight: 1, pack: zstdOf },
+  zstd: { weight: 1, pack: zstdCompressSync },
 };
 
 // What is wrong with a request, and the `code` that it must get.
