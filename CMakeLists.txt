@@ -1,15 +1,21 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(grapevine VERSION 0.6.0 LANGUAGES C CXX)
 
 # One static library per folder of src/. Each links only the folders below it, so that an upward
 # call does not link. The table in docs/internals/design.md and this file say the same thing.
 
-set(CMAKE_C_STANDARD 11)
+# The portable build brings its own compiler: see packaging/portable/toolchain.py.
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_LESS 16 AND NOT GV_PORTABLE)
+  message(FATAL_ERROR "GCC 16 or later is needed, and this is ${CMAKE_C_COMPILER_VERSION}. tools/setup installs it.")
+endif()
+
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
-set(CMAKE_CXX_STANDARD 17)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF) # There are none, and ccache cannot keep what a scan compiles.
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 if(NOT CMAKE_BUILD_TYPE)
@@ -61,8 +67,7 @@ if(GV_WERROR)
 endif()
 if(GV_SANITIZE)
   target_compile_options(gv_flags INTERFACE -fsanitize=${GV_SANITIZE})
-  include(cmake/sanitizer_runtime.cmake)
-  target_link_options(gv_flags INTERFACE ${gv_sanitizer_runtime})
+  target_link_options(gv_flags INTERFACE -fsanitize=${GV_SANITIZE})
   target_compile_definitions(gv_flags INTERFACE GV_SANITIZED=1)
 elseif(CMAKE_BUILD_TYPE MATCHES "Rel")
   target_compile_options(gv_flags INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)

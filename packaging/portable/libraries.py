@@ -26,6 +26,7 @@ class Library(NamedTuple):
 
 def with_cmake(options: str, folder: str = ".") -> str:
     common = "-DCMAKE_INSTALL_PREFIX=$PREFIX -DCMAKE_INSTALL_LIBDIR=lib -DBUILD_SHARED_LIBS=OFF -DBUILD_TESTING=OFF"
+    common += " -DCMAKE_POLICY_VERSION_MINIMUM=3.5"  # Without it, CMake refuses the older libraries.
     own = " ".join(f"-D{option}" for option in options.split())
     # Like Debian, this keeps the libraries' assertions and does not take CMake's -O3.
     flags = "-DCMAKE_C_FLAGS_RELEASE= -DCMAKE_CXX_FLAGS_RELEASE="

@@ -36,7 +36,7 @@ def component_list(libraries: list[Library], arch: str) -> str:
     for library in libraries:
         version = files_of(library, arch)[0].version
         lines.append(f"{library.name} {upstream_version(version)} ({library.license}; Debian {version})")
-    lines.append(f"gcc-runtime {GCC} (GPL-3.0-or-later WITH GCC-exception-3.1; conda-forge)")
+    lines.append(f"gcc-runtime {GCC[arch]} (GPL-3.0-or-later WITH GCC-exception-3.1; conda-forge)")
     return "\n  ".join(lines) + "\n"
 
 

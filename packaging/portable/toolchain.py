@@ -16,14 +16,14 @@ from pathlib import Path
 from portable.debian import CACHE
 
 CONDA_CREATE = Path(__file__).resolve().parents[1] / "setup/conda-create"
-GCC = "14.3.0"
+GCC = {"x86_64": "16.2.0", "aarch64": "15.2.0"}  # No later cross compiler for arm64 could be tried.
 GLIBC = "2.28"
 COMPILERS = {
-    "x86_64": f"gxx_impl_linux-64={GCC} sysroot_linux-64={GLIBC} binutils_impl_linux-64=2.46.1",
-    "aarch64": f"gxx_impl_linux-aarch64={GCC} sysroot_linux-aarch64={GLIBC} binutils_impl_linux-aarch64=2.45.1",
+    "x86_64": "gxx_impl_linux-64={gcc} sysroot_linux-64={glibc} binutils_impl_linux-64=2.46.1",
+    "aarch64": "gxx_impl_linux-aarch64={gcc} sysroot_linux-aarch64={glibc} binutils_impl_linux-aarch64=2.45.1",
 }
-# Tools that put no code into the programs may have any version. CMake 4 refuses the older libraries.
-TOOLS = "protobuf-c=1.5.2 cmake=3.31 ninja make perl pkg-config patch autoconf automake libtool"
+# Tools that put no code into the programs may have any version.
+TOOLS = "protobuf-c=1.5.2 cmake=4.4 ninja make perl pkg-config patch autoconf automake libtool"
 # These variables would let the headers, libraries or flags of the host into the build.
 HOST_SETTINGS = re.compile(
     r"(C|CXX|CPP|LD)FLAGS|CPATH|\w+_INCLUDE_PATH|LIBRARY_PATH|LD_RUN_PATH|(PKG_CONFIG|CMAKE)_\w+"
@@ -63,7 +63,7 @@ def install(packages: list[str], folder: Path) -> None:
 
 class Toolchain:
     def __init__(self, arch: str) -> None:
-        packages = f"{COMPILERS[arch]} {TOOLS}".split()
+        packages = f"{COMPILERS[arch]} {TOOLS}".format(gcc=GCC[arch], glibc=GLIBC).split()
         self.arch = arch
         self.triple = f"{arch}-conda-linux-gnu"
         self.is_foreign = arch != platform.machine()

@@ -42,13 +42,23 @@ create_toolchain() {
     cp packaging/setup/toolchain.cmake "$1"
 }
 
-# The compiler and the libraries come together, because the system's may need a newer glibc than conda's compiler has.
+# conda's libraries come with its compiler and its glibc, so that nothing of the system's is mixed in.
 conda_install_toolchain() {
     local packages machine
     machine=$(uname -m)
-    mapfile -t packages < <(rows_of build | awk '$4 != "-" && !seen[$4]++ { print $4 }')
-    cached toolchain create_toolchain "${packages[@]}" "sysroot_linux-${machine#x86_}=2.28" python=3.11 pip setuptools
+    mapfile -t packages < <(rows_of compile build | awk '$4 != "-" && !seen[$4]++ { print $4 }')
+    cached toolchain create_toolchain "${packages[@]}" "sysroot_linux-${machine#x86_}=2.28" "python=$(<.python-version)" pip setuptools
     [ build/setup/toolchain -ef "$prefix" ] || ln -sfn "$prefix" build/setup/toolchain
+}
+
+# wrap_compiler PROGRAM: prints a script that runs conda's compiler with the system's headers and libraries. Its programs
+# must not search the cache for libraries, or they could not be packaged. Only the sanitizers need a newer runtime.
+wrap_compiler() {
+    local prefix=${1%/bin/*}
+    sed -i "s|-rpath $prefix/lib||g" "$prefix"/lib/gcc/*/*/specs
+    echo '#!/usr/bin/env bash'
+    printf '[[ $* != *-fsanitize=* ]] || set -- "$@" -Wl,-rpath,%q\n' "$prefix/lib"
+    printf 'exec %q --sysroot=/ "$@"\n' "$1"
 }
 
 # conda_install_programs ROWS: only the programs themselves get onto the PATH, so that they hide none of the system's.
@@ -60,6 +70,9 @@ conda_install_programs() {
         IFS=, read -ra packages <<<"$package"
         cached "${package%%=*}" packaging/setup/conda-create "${packages[@]}"
         mkdir -p build/setup/bin
-        ln -sf "$prefix/bin/${name%-[0-9]*}" "build/setup/bin/$name" # Only Debian's names end with the version.
+        case $name in
+        cc | c++) install -m 755 <(wrap_compiler "$prefix/bin/$name") "build/setup/bin/$name" ;;
+        *) ln -sf "$prefix/bin/${name%-[0-9]*}" "build/setup/bin/$name" ;; # Only Debian's names end with the version.
+        esac
     done <<<"$1"
 }

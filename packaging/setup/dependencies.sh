@@ -20,7 +20,6 @@ passes() {
     local name=${1#*:} version
     case $1 in
     file:*) compgen -G "$name" ;;
-    module:*) python3 -c "import $name" ;;
     library:*) version=$(pkg-config --modversion "$name") && is_at_least "$version" "$2" ;;
     program:*)
         if [ "$2" = - ]; then

@@ -34,13 +34,9 @@ struct route {
 };
 
 #define LOCAL(name, path, need, charge, handler)                                                   \
-    {                                                                                              \
-        GV_METHOD_##name, path, {GV_AUTH_##need, GV_CHARGE_##charge}, handler, NULL                \
-    }
+    {GV_METHOD_##name, path, {GV_AUTH_##need, GV_CHARGE_##charge}, handler, NULL}
 #define FAN_OUT(name, path, need, charge, handler)                                                 \
-    {                                                                                              \
-        GV_METHOD_##name, path, {GV_AUTH_##need, GV_CHARGE_##charge}, NULL, handler                \
-    }
+    {GV_METHOD_##name, path, {GV_AUTH_##need, GV_CHARGE_##charge}, NULL, handler}
 
 static const struct route routes[] = {
     LOCAL(GET, "/metrics", METRICS, FREE, gv_metrics_api_get),

@@ -141,8 +141,8 @@ uint64_t gv_access_output_lost_count(void)
 /* At random, because every n-th request of a periodic load may always be of the same client. */
 static bool is_sampled(void)
 {
-    static _Thread_local struct gv_prng prng;
-    static _Thread_local bool is_seeded;
+    static thread_local struct gv_prng prng;
+    static thread_local bool is_seeded;
     if (!is_seeded) {
         gv_prng_init(&prng, (uint64_t)pthread_self());
         is_seeded = true;

@@ -16,8 +16,8 @@ static const char *const texts[] = {
 #undef TEXT
 };
 
-_Static_assert(sizeof names / sizeof names[0] == GV_ERR_COUNT, "one name per code");
-_Static_assert(sizeof texts / sizeof texts[0] == GV_ERR_COUNT, "one text per code");
+static_assert(sizeof names / sizeof names[0] == GV_ERR_COUNT, "one name per code");
+static_assert(sizeof texts / sizeof texts[0] == GV_ERR_COUNT, "one text per code");
 
 /* The index of a code in the tables; GV_ERR_COUNT for an unknown code. */
 static size_t index_of(enum gv_err err)

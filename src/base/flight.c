@@ -17,8 +17,8 @@ struct record {
     uint64_t b;
 };
 
-static _Thread_local struct record ring[RECORD_COUNT];
-static _Thread_local uint64_t event_count;
+static thread_local struct record ring[RECORD_COUNT];
+static thread_local uint64_t event_count;
 
 void gv_flight_note(const char *what, uint64_t a, uint64_t b)
 {

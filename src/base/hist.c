@@ -8,7 +8,7 @@
 #define STEP_BITS  5
 #define STEP_COUNT 32
 
-_Static_assert(GV_HIST_BUCKETS == (64 - STEP_BITS + 1) * STEP_COUNT, "every 64-bit value fits");
+static_assert(GV_HIST_BUCKETS == (64 - STEP_BITS + 1) * STEP_COUNT, "every 64-bit value fits");
 
 static unsigned top_bit(uint64_t value)
 {

@@ -184,8 +184,8 @@ static char *put_field(char *at, const struct gv_log_field *field, enum gv_log_l
 /* gmtime_r() takes a lock of the process, so each thread keeps the text of its last second. */
 static char *put_time(char *at, uint64_t wall_ms)
 {
-    static _Thread_local time_t last_second = -1;
-    static _Thread_local char text[40];
+    static thread_local time_t last_second = -1;
+    static thread_local char text[40];
     time_t second = (time_t)(wall_ms / 1000);
     if (second != last_second) {
         struct tm day;

@@ -19,7 +19,7 @@
 
 static _Atomic size_t used_bytes[GV_MEM_KIND_COUNT];
 
-static _Thread_local uint64_t calls_until_failure;
+static thread_local uint64_t calls_until_failure;
 static size_t simulated_page_bytes;
 
 static bool must_fail(void)
@@ -247,7 +247,7 @@ const char *gv_mem_kind_name(enum gv_mem_kind kind)
         [GV_MEM_TRIE] = "trie",       [GV_MEM_REGISTRY] = "fleet", [GV_MEM_GOSSIP] = "gossip",
         [GV_MEM_NET] = "net",
     };
-    _Static_assert(sizeof names / sizeof names[0] == GV_MEM_KIND_COUNT, "one name per kind");
+    static_assert(sizeof names / sizeof names[0] == GV_MEM_KIND_COUNT, "one name per kind");
     GV_ASSERT((unsigned)kind < GV_MEM_KIND_COUNT);
     return names[kind];
 }

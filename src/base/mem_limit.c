@@ -16,8 +16,8 @@ static _Atomic size_t counted_bytes;         /* allocated or reserved */
 static _Atomic size_t uncounted_bytes;       /* resident beyond these, when last measured */
 static _Atomic size_t least_uncounted_bytes; /* since the heap was last trimmed */
 
-static _Thread_local size_t unmeasured_bytes;
-static _Thread_local bool is_favoured;
+static thread_local size_t unmeasured_bytes;
+static thread_local bool is_favoured;
 
 static size_t used_bytes(void)
 {

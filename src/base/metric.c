@@ -139,7 +139,7 @@ static enum gv_err add_entry(const struct gv_metric_family *family)
         return GV_EFULL;
     }
     static const char others[] = "other\0other\0other\0other\0other\0other";
-    _Static_assert(sizeof others == GV_METRIC_LABELS_MAX * sizeof "other", "one per label");
+    static_assert(sizeof others == GV_METRIC_LABELS_MAX * sizeof "other", "one per label");
     size_t label_count = count_labels(family);
     struct gv_metric *other = make_cell(family, gv_slice_of(others, label_count * sizeof "other"));
     if (other == NULL) {

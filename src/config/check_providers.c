@@ -13,7 +13,7 @@
 
 #define WORD_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
-_Static_assert(GV_PROVIDER_NAME_MAX == GV_TENANT_NAME_MAX, "gv_tenant_split() reads both");
+static_assert(GV_PROVIDER_NAME_MAX == GV_TENANT_NAME_MAX, "gv_tenant_split() reads both");
 
 static bool is_word(const char *text)
 {

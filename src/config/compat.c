@@ -143,27 +143,15 @@ void gv_compat_apply(struct gv_loading *loading, const char *settings)
 
 /* ---- flags without a counterpart ---- */
 
-#define NOTE(flags, why)                                                                           \
-    {                                                                                              \
-        .names = (flags), .kind = GV_COMPAT_NOTE, .text = (why)                                    \
-    }
+#define NOTE(flags, why) {.names = (flags), .kind = GV_COMPAT_NOTE, .text = (why)}
 #define NOTE_SWITCH(flags, why)                                                                    \
-    {                                                                                              \
-        .names = (flags), .kind = GV_COMPAT_NOTE, .is_switch = true, .text = (why)                 \
-    }
-#define ERROR(flags, advice)                                                                       \
-    {                                                                                              \
-        .names = (flags), .kind = GV_COMPAT_ERROR, .text = (advice)                                \
-    }
+    {.names = (flags), .kind = GV_COMPAT_NOTE, .is_switch = true, .text = (why)}
+#define ERROR(flags, advice) {.names = (flags), .kind = GV_COMPAT_ERROR, .text = (advice)}
 #define ERROR_SWITCH(flags, advice)                                                                \
-    {                                                                                              \
-        .names = (flags), .kind = GV_COMPAT_ERROR, .is_switch = true, .text = (advice)             \
-    }
+    {.names = (flags), .kind = GV_COMPAT_ERROR, .is_switch = true, .text = (advice)}
 /* An error unless the value is one of `values`, which ask for what happens here anyway. */
 #define ERROR_UNLESS(flags, values, advice)                                                        \
-    {                                                                                              \
-        .names = (flags), .kind = GV_COMPAT_ERROR, .harmless = (values), .text = (advice)          \
-    }
+    {.names = (flags), .kind = GV_COMPAT_ERROR, .harmless = (values), .text = (advice)}
 
 static const char no_roles[] =
     "use --api-key for clients and --control-plane-api-keys for operators";

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert(GV_KEY_WHY_BYTES == GV_CONFIG_WHY_BYTES, "one buffer serves for both");
+static_assert(GV_KEY_WHY_BYTES == GV_CONFIG_WHY_BYTES, "one buffer serves for both");
 
 /* ---- the placeholder of --print-config ---- */
 

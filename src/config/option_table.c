@@ -28,7 +28,7 @@ static const struct gv_option table[] = {
 };
 
 #define TABLE_COUNT (sizeof table / sizeof table[0])
-_Static_assert(TABLE_COUNT <= GV_OPTION_MAX, "the loader keeps an array of this size");
+static_assert(TABLE_COUNT <= GV_OPTION_MAX, "the loader keeps an array of this size");
 
 const struct gv_option *gv_option_table(size_t *count)
 {

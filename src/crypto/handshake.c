@@ -10,7 +10,7 @@
 static const char magic[8] = {'g', 'v', 'i', 'n', 'e', '\r', '\n', '\0'};
 static const char signed_label[] = "grapevine session confirm 1";
 
-_Static_assert(GV_CONFIRM_MAX_BYTES == GV_SIGNATURE_BYTES + HEADER_BYTES + TAG_BYTES, "a confirm");
+static_assert(GV_CONFIRM_MAX_BYTES == GV_SIGNATURE_BYTES + HEADER_BYTES + TAG_BYTES, "a confirm");
 
 enum gv_err gv_opening_encode(const struct gv_opening *opening, struct gv_buf *out)
 {

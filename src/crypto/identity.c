@@ -10,8 +10,8 @@
 #define SEED_TEXT_BYTES                                                                            \
     sodium_base64_ENCODED_LEN(crypto_sign_SEEDBYTES, sodium_base64_VARIANT_ORIGINAL)
 
-_Static_assert(GV_IDENTITY_BYTES == crypto_sign_PUBLICKEYBYTES, "public half");
-_Static_assert(GV_SIGNATURE_BYTES == crypto_sign_BYTES, "signature");
+static_assert(GV_IDENTITY_BYTES == crypto_sign_PUBLICKEYBYTES, "public half");
+static_assert(GV_SIGNATURE_BYTES == crypto_sign_BYTES, "signature");
 
 /* Allocated by sodium_malloc(): in locked memory with guard pages. */
 struct gv_identity {

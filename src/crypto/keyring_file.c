@@ -9,9 +9,9 @@
 
 #define KEY_TEXT_BYTES 45 /* base64 of 32 bytes and a NUL */
 
-_Static_assert(KEY_TEXT_BYTES ==
-                   sodium_base64_ENCODED_LEN(GV_KEY_BYTES, sodium_base64_VARIANT_ORIGINAL),
-               "base64 of a key");
+static_assert(KEY_TEXT_BYTES ==
+                  sodium_base64_ENCODED_LEN(GV_KEY_BYTES, sodium_base64_VARIANT_ORIGINAL),
+              "base64 of a key");
 
 static bool is_blank(uint8_t byte)
 {

@@ -15,10 +15,10 @@
 #define TAG_BYTES    crypto_aead_xchacha20poly1305_ietf_ABYTES
 #define AAD_MAX      (GV_PACKET_HEAD_BYTES + 3 + GV_PACKET_CLUSTER_MAX + 2 * GV_PACKET_NAME_MAX + 8)
 
-_Static_assert(AT_RANDOM + RANDOM_BYTES == GV_PACKET_HEAD_BYTES, "the head's parts");
-_Static_assert(GV_PACKET_HEAD_BYTES + TAG_BYTES == GV_PACKET_OVERHEAD, "head and tag");
-_Static_assert(8 + RANDOM_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "the nonce");
-_Static_assert(GV_PACKET_PLAIN_MAX >= 1200, "a gossip datagram fits");
+static_assert(AT_RANDOM + RANDOM_BYTES == GV_PACKET_HEAD_BYTES, "the head's parts");
+static_assert(GV_PACKET_HEAD_BYTES + TAG_BYTES == GV_PACKET_OVERHEAD, "head and tag");
+static_assert(8 + RANDOM_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "the nonce");
+static_assert(GV_PACKET_PLAIN_MAX >= 1200, "a gossip datagram fits");
 
 enum gv_err gv_packet_box_init(struct gv_packet_box *box, const struct gv_keyring *ring,
                                const char *cluster, const char *self, uint64_t boot)

@@ -11,7 +11,7 @@
 #define STREAM_TAG_BYTES crypto_secretstream_xchacha20poly1305_ABYTES
 #define HANDSHAKE_MAX    (1 + GV_OPENING_MAX_BYTES) /* type and body of frames before ESTABLISHED */
 
-_Static_assert(GV_SESSION_FRAME_OVERHEAD == FRAME_HEAD + STREAM_TAG_BYTES, "frame overhead");
+static_assert(GV_SESSION_FRAME_OVERHEAD == FRAME_HEAD + STREAM_TAG_BYTES, "frame overhead");
 
 enum frame_type {
     FRAME_OPENING = 1,

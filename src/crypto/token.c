@@ -26,7 +26,7 @@ bool gv_token_equal(struct gv_slice given, struct gv_slice wanted)
 struct gv_token_hash gv_token_hash(struct gv_slice token)
 {
     struct gv_token_hash made;
-    _Static_assert(sizeof made.bytes == crypto_generichash_BYTES, "a hash is kept whole");
+    static_assert(sizeof made.bytes == crypto_generichash_BYTES, "a hash is kept whole");
     gv_sodium_init();
     hash(token, made.bytes);
     return made;

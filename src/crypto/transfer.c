@@ -14,8 +14,8 @@
 #define AT_SEALED 40
 #define TAG_BYTES crypto_aead_xchacha20poly1305_ietf_ABYTES
 
-_Static_assert(AT_SEALED - AT_NONCE == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "the nonce");
-_Static_assert(AT_SEALED + GV_KEY_BYTES + TAG_BYTES == GV_KEY_SEALED_BYTES, "a sealed key");
+static_assert(AT_SEALED - AT_NONCE == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "the nonce");
+static_assert(AT_SEALED + GV_KEY_BYTES + TAG_BYTES == GV_KEY_SEALED_BYTES, "a sealed key");
 
 static const struct gv_key *find(const struct gv_keyring *ring, struct gv_key_id id)
 {

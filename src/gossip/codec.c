@@ -6,7 +6,7 @@
 #include "grapevine/base/text.h"
 #include "grapevine/gossip/records.h"
 
-_Static_assert((int)MESH__STATUS__LEFT == (int)GV_MEMBER_LEFT, "status numbers travel as they are");
+static_assert((int)MESH__STATUS__LEFT == (int)GV_MEMBER_LEFT, "status numbers travel as they are");
 
 /* The arena as an allocator for protobuf-c. Memory is given back when the arena is reset. */
 static void *take(void *arena, size_t bytes)

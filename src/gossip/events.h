@@ -8,7 +8,6 @@
 #ifndef GV_GOSSIP_EVENTS_H
 #define GV_GOSSIP_EVENTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct gv_gossip;

@@ -10,7 +10,6 @@
 #ifndef GV_KVEVENTS_KV_BACKLOG_H
 #define GV_KVEVENTS_KV_BACKLOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A queue is long if it lasts for this part of the time that blocks stay cached. */

@@ -16,7 +16,6 @@
 #include "grapevine/base/err.h"
 #include "grapevine/base/slice.h"
 #include "grapevine/routing/estimation/cache_tiers.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_KV_HASHES_MAX 256 /* of one struct gv_kv_event; longer events arrive in pieces */

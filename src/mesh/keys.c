@@ -95,7 +95,7 @@ static bool copy_first_identity(struct gv_mesh *mesh, uint8_t secret[GV_KEY_BYTE
 {
     struct gv_mesh_view view;
     bool is_found = false;
-    _Static_assert(GV_GOSSIP_IDENTITY_BYTES == GV_KEY_BYTES, "an identity fills a key");
+    static_assert(GV_GOSSIP_IDENTITY_BYTES == GV_KEY_BYTES, "an identity fills a key");
     if (!mesh->enabled || gv_mesh_view_get(mesh, &view) != GV_OK) {
         return false;
     }

@@ -9,7 +9,6 @@
 #ifndef GV_MESH_LOG_LIMIT_H
 #define GV_MESH_LOG_LIMIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_LOG_LIMIT_PAIRS 64 /* remembered at a time; a forgotten one is logged again */

@@ -20,7 +20,7 @@
 #define REFRESH_MS     100 /* what is checked regularly, and the view */
 #define BIND_TRIES_MAX 16  /* ports chosen by the kernel that UDP must have too */
 
-_Static_assert(REFRESH_MS <= GV_RECONCILE_EVERY_MS, "a refresh calls the reconciler");
+static_assert(REFRESH_MS <= GV_RECONCILE_EVERY_MS, "a refresh calls the reconciler");
 
 static void on_wake(void *owner)
 {
@@ -133,9 +133,9 @@ static enum gv_err open_mesh(struct gv_mesh *mesh)
     return gv_address_advertise(config, &mesh->bound, &mesh->advertised);
 }
 
-_Static_assert(GV_GOSSIP_IDENTITY_BYTES == GV_IDENTITY_BYTES &&
-                   GV_GOSSIP_SIGNATURE_BYTES == GV_SIGNATURE_BYTES,
-               "the engine's signer is the node's identity");
+static_assert(GV_GOSSIP_IDENTITY_BYTES == GV_IDENTITY_BYTES &&
+                  GV_GOSSIP_SIGNATURE_BYTES == GV_SIGNATURE_BYTES,
+              "the engine's signer is the node's identity");
 
 static void sign(void *owner, struct gv_slice text, uint8_t signature[GV_SIGNATURE_BYTES])
 {
@@ -156,7 +156,7 @@ static uint64_t fingerprint_key_id(const struct gv_keyring *ring)
 {
     struct gv_key_id id = gv_keyring_fingerprint_id(ring);
     uint64_t name;
-    _Static_assert(sizeof name == sizeof id.bytes, "an id is a number");
+    static_assert(sizeof name == sizeof id.bytes, "an id is a number");
     memcpy(&name, id.bytes, sizeof name);
     return name;
 }

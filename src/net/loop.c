@@ -382,7 +382,7 @@ static void close_signal(struct gv_resource *resource)
 enum gv_err gv_signal_open(struct gv_loop *loop, int signum, gv_signal_fn on_signal, void *owner)
 {
 #ifdef __SANITIZE_THREAD__
-    /* The sanitizer of gcc 12 loses a signal that arrives during the first blocking call of a
+    /* ThreadSanitizer can lose a signal that arrives during the first blocking call of a
      * thread. So that call is made before anybody is told that signals are handled. */
     uv_sleep(0);
 #endif

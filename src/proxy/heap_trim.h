@@ -16,7 +16,6 @@
 #ifndef GV_PROXY_HEAP_TRIM_H
 #define GV_PROXY_HEAP_TRIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NAME_PATH       "/grapevine/v1/digest" /* small, and every version has the node's name in it */
-#define NAMES_SHOWN_MAX 8                      /* in a verdict; stderr and JSON have all */
+#define NAME_PATH "/grapevine/v1/digest" /* small, and every version has the node's name in it */
+#define NAMES_SHOWN_MAX 8                /* in a verdict; stderr and JSON have all */
 
 json_t *ask_one(const struct context *context, const char *path, struct gv_slice body,
                 enum outcome *outcome)

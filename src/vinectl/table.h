@@ -9,7 +9,6 @@
 #ifndef GV_VINECTL_TABLE_H
 #define GV_VINECTL_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

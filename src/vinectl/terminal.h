@@ -7,7 +7,6 @@
 #ifndef GV_VINECTL_TERMINAL_H
 #define GV_VINECTL_TERMINAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum style {

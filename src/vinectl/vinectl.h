@@ -5,7 +5,6 @@
 #define GV_VINECTL_H
 #include "grapevine/verdict/json.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Exit codes; scripts rely on them. */

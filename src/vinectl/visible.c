@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static _Noreturn void out_of_memory(void)
+[[noreturn]] static void out_of_memory(void)
 {
     fputs("vinectl: out of memory\n", stderr);
     exit(1);

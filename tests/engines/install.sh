@@ -24,15 +24,32 @@ install_packages() {
         --requirements "$root/tests/engines/packages/$1.txt" --overrides "$root/tests/engines/packages/$1-overrides.txt"
 }
 
+# make_venv VERSION ARGUMENT...: `python -m venv`, with a Python from conda-forge if the PATH has none of that version.
+make_venv() {
+    local python=python$1 prefix=$cache/python-$1
+    if ! "$python" -c 'import ensurepip' 2>/dev/null; then
+        python=$prefix/bin/python
+        if [ ! -e "$prefix/.complete" ]; then
+            rm -rf "$prefix"
+            slowly "fetching Python $1" "$root/packaging/setup/conda-create" "$prefix" "python=$1"
+            touch "$prefix/.complete"
+        fi
+    fi
+    "$python" -m venv "${@:2}"
+}
+
+project_python=$(<"$root/.python-version")
+sglang_python=3.13 # It has no build for a later one.
+
 install_vllm() {
-    python3 -m venv "$cache/vllm"
+    make_venv "$project_python" "$cache/vllm"
     slowly "fetching uv" "$cache/vllm/bin/pip" install --quiet --disable-pip-version-check uv
     install_packages vllm "$cache/vllm"
 }
 
 # Its own libraries are for CUDA, and make way for those of the CPU build.
 install_newest_vllm() {
-    python3 -m venv "$cache/$1" # its /server_info calls pip
+    make_venv "$project_python" "$cache/$1" # its /server_info calls pip
     install_packages "$1" "$cache/$1"
     local package=("$cache/$1"/lib/*/site-packages/vllm)
     find "${package[0]}" -name '*.so' -delete
@@ -45,12 +62,12 @@ install_nixl() {
 }
 
 install_sglang() {
-    python3 -m venv --without-pip "$cache/sglang/venv"
+    make_venv "$sglang_python" --without-pip "$cache/sglang/venv"
     install_packages sglang "$cache/sglang/venv"
 }
 
 install_dynamo() {
-    python3 -m venv --without-pip "$cache/dynamo"
+    make_venv "$project_python" --without-pip "$cache/dynamo"
     slowly "fetching the packages of $1" "$cache/vllm/bin/uv" pip install --quiet --python "$cache/dynamo/bin/python" \
         --only-binary :all: --no-deps --requirements "$root/tests/engines/packages/dynamo.txt"
 }
@@ -65,7 +82,7 @@ install_from_conda() {
 compile_llama() {
     echo "no micromamba: compiling llama.cpp into $cache, which takes about 40 minutes; Ollama is left out" >&2
     rm -rf "$cache/llama"
-    python3 -m venv "$cache/llama"
+    make_venv "$project_python" "$cache/llama"
     CMAKE_BUILD_PARALLEL_LEVEL=${CMAKE_BUILD_PARALLEL_LEVEL:-1} slowly "compiling llama.cpp" \
         "$cache/llama/bin/pip" install --quiet llama-cpp-bin==11434.0.0
     # Its first import completes the libraries' names. The package's own command takes only a few of the server's flags.

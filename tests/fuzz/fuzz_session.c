@@ -10,7 +10,7 @@
 
 #define MESSAGE_BYTES_MAX 4096
 #define PIECES_MAX        24 /* into which an input is split */
-#define KEYRING           "key 9ea90a6f9b50c44e AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= active\n"
+#define KEYRING "key 9ea90a6f9b50c44e AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= active\n"
 
 static void on_opened(struct gv_sealed_session *session, const struct gv_session_event *event,
                       struct gv_buf *out)

@@ -2,7 +2,6 @@
 #ifndef GV_TESTS_FUZZ_JSON_ORACLE_H
 #define GV_TESTS_FUZZ_JSON_ORACLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,7 +13,6 @@
 #include <gnu/lib-names.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,9 +39,9 @@ static struct {
     _Atomic int64_t skipped_ms, error_ms;
 } unshared, *offsets = &unshared;
 static bool is_wrong;
-static __typeof__(epoll_pwait) *next_epoll_pwait;
-static __typeof__(pthread_cond_timedwait) *next_timedwait;
-static __typeof__(clock_gettime) *libc_clock_gettime;
+static typeof(epoll_pwait) *next_epoll_pwait;
+static typeof(pthread_cond_timedwait) *next_timedwait;
+static typeof(clock_gettime) *libc_clock_gettime;
 
 __attribute__((constructor)) static void attach(void)
 {

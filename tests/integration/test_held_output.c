@@ -12,8 +12,8 @@
 #define CHUNK(end)     "data: {\"id\":\"a\",\"choices\":[{\"index\":0,\"delta\":" end "}]}\n\n"
 #define WORD           CHUNK("{\"role\":\"assistant\",\"content\":\" w0\"},\"finish_reason\":null")
 #define PIECE(members) CHUNK("{\"tool_calls\":[{\"index\":0," members "}]},\"finish_reason\":null")
-#define HALF           PIECE("\"id\":\"c1\",\"function\":{\"name\":\"f\",\"arguments\":\"{\\\"half\\\":\"}")
-#define BLANK          PIECE("\"function\":{\"arguments\":\" \"}")
+#define HALF  PIECE("\"id\":\"c1\",\"function\":{\"name\":\"f\",\"arguments\":\"{\\\"half\\\":\"}")
+#define BLANK PIECE("\"function\":{\"arguments\":\" \"}")
 #define REST                                                                                       \
     PIECE("\"function\":{\"arguments\":\"1}\"}")                                                   \
     CHUNK("{},\"finish_reason\":\"tool_calls\"") "data: [DONE]\n\n"

@@ -10,7 +10,7 @@
 #define SECOND    "http://10.77.0.2:8000"
 #define TO_SECOND "to 10.77.0.2 ipproto tcp dport 8000 prohibit"
 
-_Static_assert(NODES == 2 * GV_TURNS_NODES, "each node has a turn in every other period");
+static_assert(NODES == 2 * GV_TURNS_NODES, "each node has a turn in every other period");
 
 /* The first engine is on the loopback interface of the first node; the second is not. */
 static void open_cluster(const char *interval_s)

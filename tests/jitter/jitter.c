@@ -41,8 +41,8 @@ __attribute__((constructor)) static void read_environment(void)
 /* After a delay, a thread is left alone for as long. So it keeps at least half of its speed. */
 static void delay_sometimes(void)
 {
-    static _Thread_local unsigned seed;
-    static _Thread_local uint64_t spared_until_us;
+    static thread_local unsigned seed;
+    static thread_local uint64_t spared_until_us;
     uint64_t at_us = now_us();
     seed = seed != 0 ? seed : (unsigned)at_us;
     if (at_us < spared_until_us || rand_r(&seed) % ONE_CALL_IN != 0) {
@@ -57,12 +57,12 @@ static void delay_sometimes(void)
 
 /* The body of a function that stands in for the C library's `name`. */
 #define CALL_WITH_DELAYS(name, ...)                                                                \
-    static _Thread_local __typeof__(name) *next;                                                   \
+    static thread_local typeof(name) *next;                                                        \
     if (next == NULL) {                                                                            \
         *(void **)&next = dlsym(RTLD_NEXT, #name);                                                 \
     }                                                                                              \
     delay_sometimes();                                                                             \
-    __typeof__(next(__VA_ARGS__)) result = next(__VA_ARGS__);                                      \
+    typeof(next(__VA_ARGS__)) result = next(__VA_ARGS__);                                          \
     delay_sometimes();                                                                             \
     return result
 

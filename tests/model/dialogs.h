@@ -7,7 +7,6 @@
 
 #include "grapevine/base/prng.h"
 #include <math.h>
-#include <stdbool.h>
 
 #define PIECES_MAX      80
 #define DIALOG_TOKENS   6000 /* a dialog ends when it has more */

@@ -9,7 +9,6 @@
 #ifndef GV_TESTS_MODEL_PAGED_CACHE_H
 #define GV_TESTS_MODEL_PAGED_CACHE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 

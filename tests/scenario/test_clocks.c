@@ -6,7 +6,7 @@
 
 #define HOUR_MS            3600000
 #define DAY_MS             86400000
-#define LOOK_AT_US(number) ((uint64_t)(number)*5000000) /* the sweep of all logs */
+#define LOOK_AT_US(number) ((uint64_t)(number) * 5000000) /* the sweep of all logs */
 
 static struct world *started(uint32_t nodes)
 {

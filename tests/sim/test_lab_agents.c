@@ -178,8 +178,8 @@ static void the_halves_of_a_trace_keep_subagents_with_their_session(void)
 {
     static const char text[] = SESSION("a", "", 100) TURN("b", "", 200) SESSION("c", "", 300)
         SESSION("d", "", 400) SESSION("a", "sub", 101) SESSION("b", "sub", 201);
-    static const uint32_t expected[][3] = {
-        [SESSIONS_TUNE] = {100, 300, 101}, [SESSIONS_TEST] = {400, 201}};
+    static const uint32_t expected[][3] = {[SESSIONS_TUNE] = {100, 300, 101},
+                                           [SESSIONS_TEST] = {400, 201}};
     for (enum session_half half = SESSIONS_TUNE; half <= SESSIONS_TEST; half++) {
         struct session_library library;
         CU_ASSERT_TRUE_FATAL(read_half(text, half, &library));

@@ -183,7 +183,8 @@ static void varied_loads_have_each_kind_and_leave_nothing_behind(void)
                             agents->visitors_per_s > 0,
                             options.has_raw_prompts,
                             later > options.engines,
-                            later > 0 && later<options.engines, options.pairs.prefill_engines> 0 &&
+                            later > 0 && later < options.engines,
+                            options.pairs.prefill_engines > 0 &&
                                 options.pairs.dispatch == LAB_SEQUENTIAL,
                             options.pairs.dispatch == LAB_CONCURRENT};
         for (size_t i = 0; i < sizeof has / sizeof has[0]; i++) {

@@ -5,7 +5,6 @@
 #ifndef GV_TESTS_SUPPORT_ANSWERS_H
 #define GV_TESTS_SUPPORT_ANSWERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define GV_ANSWERS_BYTES 8192 /* enough for any answer of up to 12 words */

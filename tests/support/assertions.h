@@ -11,7 +11,6 @@
 #define GV_TESTS_SUPPORT_ASSERTIONS_H
 
 #include <CUnit/CUnit.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 /** `op` is one of C's six comparisons, as in GV_ASSERT_THAT(count, <=, 3). */
@@ -39,9 +38,9 @@
 #undef CU_ASSERT_STRING_EQUAL
 #undef CU_ASSERT_STRING_EQUAL_FATAL
 #undef CU_ASSERT_STRING_NOT_EQUAL
-#define CU_ASSERT_EQUAL(left, right)       GV_COMPARE_AS(left, ==, right, #left " == " #right, false)
+#define CU_ASSERT_EQUAL(left, right) GV_COMPARE_AS(left, ==, right, #left " == " #right, false)
 #define CU_ASSERT_EQUAL_FATAL(left, right) GV_COMPARE_AS(left, ==, right, #left " == " #right, true)
-#define CU_ASSERT_NOT_EQUAL(left, right)   GV_COMPARE_AS(left, !=, right, #left " != " #right, false)
+#define CU_ASSERT_NOT_EQUAL(left, right) GV_COMPARE_AS(left, !=, right, #left " != " #right, false)
 #define CU_ASSERT_NOT_EQUAL_FATAL(left, right)                                                     \
     GV_COMPARE_AS(left, !=, right, #left " != " #right, true)
 #define CU_ASSERT_DOUBLE_EQUAL(left, right, tolerance)                                             \
@@ -96,7 +95,7 @@ enum gv_text_relation {
 };
 
 #define GV_SITE(text, is_fatal)     ((struct gv_assertion){text, __FILE__, __LINE__, is_fatal})
-#define GV_COMMON_TYPE(left, right) __typeof__(1 ? (left) : (right))
+#define GV_COMMON_TYPE(left, right) typeof(1 ? (left) : (right))
 /* clang-format off */
 #define GV_VALUE_TYPE(value)                                                                       \
     _Generic((value), int: GV_VALUE_INT, unsigned: GV_VALUE_UNSIGNED,                              \

@@ -12,8 +12,6 @@
 #ifndef GV_TESTS_SUPPORT_CERTS_H
 #define GV_TESTS_SUPPORT_CERTS_H
 
-#include <stdbool.h>
-
 /** The path of one of the files above, valid until the program ends. Exits when openssl fails. */
 const char *gv_cert(const char *name);
 

@@ -23,7 +23,7 @@ struct fake_connection {
 
 /* In a reply function: the request that it answers. Another connection may have brought a later
  * one. */
-static _Thread_local const char *answered;
+static thread_local const char *answered;
 
 static const char *request_of(const struct gv_fake *fake)
 {

@@ -4,7 +4,6 @@
 #ifndef GV_TESTS_SUPPORT_FILES_H
 #define GV_TESTS_SUPPORT_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define GV_TEST_PATHS_MAX 64

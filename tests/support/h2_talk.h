@@ -6,7 +6,6 @@
 #ifndef GV_TESTS_SUPPORT_H2_TALK_H
 #define GV_TESTS_SUPPORT_H2_TALK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

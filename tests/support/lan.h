@@ -14,7 +14,6 @@
 #ifndef GV_TESTS_SUPPORT_LAN_H
 #define GV_TESTS_SUPPORT_LAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define GV_LAN_HOSTS_MAX 16

@@ -4,7 +4,6 @@
 #include "grapevine/base/map.h"
 #include <CUnit/CUnit.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>

@@ -9,7 +9,6 @@
 #define GV_TESTS_SUPPORT_PROCESS_H
 
 #include "support/suite.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -72,7 +71,7 @@ uint64_t gv_test_now_ms(void);
 void gv_test_pause(void);
 
 /** End the suite as failed, from any thread. `why` completes "The suite ends here, because". */
-_Noreturn void gv_test_end_suite(const char *why);
+[[noreturn]] void gv_test_end_suite(const char *why);
 
 /** Let at least `ms` pass, to show that something does not happen meanwhile or to make something
  * old. A case must also pass if this takes any time longer. */

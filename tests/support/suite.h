@@ -12,7 +12,6 @@
 #define GV_TESTS_SUPPORT_SUITE_H
 
 #include "support/assertions.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 struct gv_case {
@@ -34,18 +33,12 @@ struct gv_suite {
 
 void gv_suite_enlist(struct gv_suite *suite);
 
-#define GV_CASE(function)                                                                          \
-    {                                                                                              \
-        .name = #function, .run = (function)                                                       \
-    }
+#define GV_CASE(function) {.name = #function, .run = (function)}
 /* A case that repeats a simulation for its figures, over code that other cases run too. The figures
  * are the same in every build, so it runs without sanitizers, and the gate runs it only after a
  * change to routing. */
-#define GV_STATISTICAL_CASE(function)                                                              \
-    {                                                                                              \
-        .name = #function, .run = (function), .is_statistical = true                               \
-    }
-#define GV_SUITE(...) GV_PREPARED_SUITE(NULL, __VA_ARGS__)
+#define GV_STATISTICAL_CASE(function) {.name = #function, .run = (function), .is_statistical = true}
+#define GV_SUITE(...)                 GV_PREPARED_SUITE(NULL, __VA_ARGS__)
 #define GV_PREPARED_SUITE(preparation, suite_title, ...)                                           \
     __attribute__((constructor)) static void enlist_suite(void)                                    \
     {                                                                                              \

@@ -5,7 +5,6 @@
 #define GV_TESTS_SUPPORT_TALK_H
 
 #include "support/suite.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -8,7 +8,6 @@
 #define COMMON_FLAGS_H
 
 #include "grapevine/base/assert.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A row of the table. The value is stored through the pointers that are not NULL. */
@@ -37,6 +36,6 @@ void flags_read(const char *program, const char *summary, const struct flag *fla
 char **flags_cut(char **argv);
 
 /** After flags_read(): print what is wrong with the command line, and exit. */
-GV_NORETURN void flags_refuse(const char *format, ...) GV_PRINTF(1, 2);
+[[noreturn]] void flags_refuse(const char *format, ...) GV_PRINTF(1, 2);
 
 #endif

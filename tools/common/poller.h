@@ -9,7 +9,6 @@
 #define COMMON_POLLER_H
 
 #include "grapevine/base/assert.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/epoll.h>
@@ -25,7 +24,7 @@ struct source {
 };
 
 /** Print what failed, with errno unless that is 0, and exit with code 1. */
-GV_NORETURN void fatal(const char *what);
+[[noreturn]] void fatal(const char *what);
 
 /** As calloc(), but never NULL. */
 void *allocate(size_t count, size_t bytes);

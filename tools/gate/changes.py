@@ -50,11 +50,11 @@ class Changes:
 def changes_of(root: Path) -> Changes:
     try:
         base = re.findall(r"^[0-9a-f]{7,}$", (root / MARKER).read_text(encoding="utf-8"), re.M)[0]
-    except (OSError, IndexError):
+    except OSError, IndexError:
         raise UnknownChangesError(f"{MARKER} names no commit") from None
     try:
         changed = git(root, "diff", "--name-only", "--no-renames", "-z", f"{base}^{{commit}}", "--")
         untracked = git(root, "ls-files", "--others", "--exclude-standard", "-z")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         raise UnknownChangesError(f"the history lacks {base[:8]}, the commit of {MARKER}") from None
     return Changes(root, base, tuple(sorted(filter(None, (changed + untracked).split("\0")))))

@@ -108,7 +108,7 @@ def hash_of(path: str) -> str:
 
 @cache
 def tidy_version() -> str:
-    return "".join(re.findall(r"version .*", subprocess.check_output(["clang-tidy-14", "--version"], text=True)))
+    return "".join(re.findall(r"version .*", subprocess.check_output(["clang-tidy-22", "--version"], text=True)))
 
 
 def cache_file(root: Path, path: str) -> Path | None:
@@ -129,7 +129,7 @@ def tidy(root: Path, path: str) -> str:
     kept = cache_file(root, path)
     if kept is not None and kept.exists():
         return kept.read_text(encoding="utf-8")
-    command = ["clang-tidy-14", "--quiet", "-p", "build/dev", "--header-filter", ".*", path]
+    command = ["clang-tidy-22", "--quiet", "-p", "build/dev", "--header-filter", ".*", path]
     done = subprocess.run(command, cwd=root, env=TUNED, capture_output=True, text=True, errors="replace", check=False)
     if done.returncode not in (0, 1) or (done.returncode == 1 and not FINDING.search(done.stdout)):
         raise subprocess.CalledProcessError(done.returncode, command, done.stdout, done.stderr)
@@ -177,7 +177,7 @@ def main(arguments: Sequence[str]) -> int:
         return 0
     try:
         files = choose(root, old_files(root), arguments == ["--changed"])
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         print("ok 1 - clang-tidy and shellcheck # SKIP without the history, no file is known to be new")
         files = {}
     if arguments and arguments != ["--changed"]:

@@ -42,7 +42,7 @@ class Tier:
 
 
 PRODUCT = ("src/", "include/")
-THREADS = r"_Atomic|atomic_|_Thread_local|pthread_|gv_(mutex|rwlock|thread|inbox|work|epochs|latest|published)_"
+THREADS = r"_Atomic|atomic_|thread_local|pthread_|gv_(mutex|rwlock|thread|inbox|work|epochs|latest|published)_"
 STATE_FILES = r"\b(workers\.json|models\.json|(mesh|routing|provider-tokens)\.state)\b"
 EVERY_TIER = under(
     "CMakeLists.txt", "CMakePresets.json", "cmake/", ".ci/", "tools/check", "tools/build", "tools/gate/", "tools/setup"

@@ -84,7 +84,7 @@ def read_limits(tree: Tree) -> dict[str, list[list[str]]]:
                 try:
                     value = shown(value_of(tree, file, name) - bool(found[3]), found[2] or "")
                     rows[found[1]].append([sentence(found[4])[:-1], f"`{name}`", value, sentence(found[5])])
-                except (ValueError, SyntaxError):
+                except ValueError, SyntaxError:
                     faults.append(f"{place}: the value of {name} cannot be read: use numbers, constants, + - * <<")
             elif not texts and (file.name, name) in internal:
                 internal.remove((file.name, name))

@@ -11,9 +11,7 @@
 #include <sys/socket.h>
 
 #define FIELD(name, value)                                                                         \
-    {                                                                                              \
-        (uint8_t[]){name}, (uint8_t[]){value}, sizeof(name) - 1, sizeof(value) - 1, 0              \
-    }
+    {(uint8_t[]){name}, (uint8_t[]){value}, sizeof(name) - 1, sizeof(value) - 1, 0}
 
 struct connection {
     struct source source;     /* its socket blocks when it sends */

@@ -7,7 +7,6 @@
 #ifndef MOCKWORKER_PROFILE_H
 #define MOCKWORKER_PROFILE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PROFILE_NAMES_BYTES 160

@@ -12,7 +12,7 @@ from universalmutator.mutator import mutants_regexp
 RULES = ["universal.rules", "c_like.rules", "c.rules"]
 COMMENT_OR_LITERAL = re.compile(r"""/\*.*?\*/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])+'""", re.S)
 # A weaker assertion changes nothing while the code is right, and the others only describe what the code does.
-LEFT_ALONE = re.compile(r"^ *(?:GV_ASSERT|_Static_assert|static_assert|GV_METRIC|gv_log)\(.*?\);$", re.S | re.M)
+LEFT_ALONE = re.compile(r"^ *(?:GV_ASSERT|static_assert|GV_METRIC|gv_log)\(.*?\);$", re.S | re.M)
 
 
 @dataclass(frozen=True)

@@ -46,6 +46,6 @@ def fields_of_record(record: Any) -> dict[str, Any]:
     try:
         value_class = getattr(mesh, mesh.Kind[record.kind].title().replace("_", ""))
         value: Any = fields_of(value_class.FromString(record.value)) if record.value else {}
-    except (KeyError, AttributeError, DecodeError):
+    except KeyError, AttributeError, DecodeError:
         value = record.value.hex()
     return {**fields_of(record), "value": value}

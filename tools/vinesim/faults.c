@@ -170,9 +170,9 @@ static const struct fault faults[] = {{"cut", SIM_FAULT_CUT, inject_cut},
                                       {"old", SIM_OLD, NULL},
                                       {"all", SIM_ALL, NULL}};
 #define NAME_COUNT (sizeof faults / sizeof faults[0])
-_Static_assert(SIM_FAULTS == (1 << PASSING_COUNT) - 1 &&
-                   (SIM_FAULTS | SIM_LASTING) == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 28,
-               "faults come first, each at the index of its bit");
+static_assert(SIM_FAULTS == (1 << PASSING_COUNT) - 1 &&
+                  (SIM_FAULTS | SIM_LASTING) == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 28,
+              "faults come first, each at the index of its bit");
 
 /* One of the `count` faults from index `first` on. */
 static void inject_one(struct fault_injector *injector, struct gv_prng *prng, uint32_t first,

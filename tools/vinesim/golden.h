@@ -4,7 +4,6 @@
 #ifndef VINESIM_GOLDEN_H
 #define VINESIM_GOLDEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -40,7 +40,7 @@
 #define RECORDS_MS          10000   /* until all records have arrived, also over a stuck session */
 #define QUIET_MS            10000   /* from agreement until the last repair */
 #define LAST_WRITERS        3
-#define RARE                (SIM_FAULT_CLOCK | SIM_FAULT_SLOW) /* tries may differ for long after them */
+#define RARE (SIM_FAULT_CLOCK | SIM_FAULT_SLOW) /* tries may differ for long after them */
 
 struct sim {
     struct world *world;          /* owned */

@@ -7,7 +7,6 @@
 #ifndef GV_API_RESUME_PLAN_H
 #define GV_API_RESUME_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum gv_resume_method {

@@ -4,7 +4,6 @@
 #ifndef GV_BASE_ARRAY_H
 #define GV_BASE_ARRAY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -12,11 +12,10 @@
 #define GV_BASE_ASSERT_H
 
 #include "grapevine/base/err.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /** Print the failed condition and abort. Used by GV_ASSERT. */
-GV_NORETURN void gv_assert_failed(const char *condition, const char *file, int line);
+[[noreturn]] void gv_assert_failed(const char *condition, const char *file, int line);
 
 /** Abort (debug build), or count and return true (release build). Used by GV_NEVER. */
 bool gv_never_happened(const char *condition, const char *file, int line);

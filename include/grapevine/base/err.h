@@ -11,11 +11,9 @@
 #if defined(__GNUC__)
 #define GV_MUST_USE                   __attribute__((warn_unused_result))
 #define GV_PRINTF(format_at, args_at) __attribute__((format(printf, format_at, args_at)))
-#define GV_NORETURN                   __attribute__((noreturn))
 #else
 #define GV_MUST_USE
 #define GV_PRINTF(format_at, args_at)
-#define GV_NORETURN
 #endif
 
 #define GV_ERR_LIST(X)                                                                             \

@@ -8,7 +8,6 @@
 #define GV_BASE_LIST_H
 
 #include "grapevine/base/assert.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 struct gv_list {
@@ -57,7 +56,7 @@ static inline struct gv_list *gv_list_first(const struct gv_list *list)
 
 /** The struct of `type` whose `member` is at `element`. */
 #define GV_CONTAINER(element, type, member)                                                        \
-    ((type *)(void *)((char *)(element)-offsetof(type, member)))
+    ((type *)(void *)((char *)(element) - offsetof(type, member)))
 
 /** Iterate over `list`. The loop body may remove the current element. */
 #define GV_LIST_EACH(list, at, following)                                                          \

@@ -16,7 +16,6 @@
 #define GV_BASE_MEM_LIMIT_H
 
 #include "grapevine/base/err.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Limit of requests: The eighths of the memory of the machine or container up to which a node takes

@@ -18,7 +18,7 @@
     union {                                                                                        \
         _Atomic uint64_t words[sizeof(type) / sizeof(uint64_t)];                                   \
         type unused; /* lets the compiler check the arguments of the macros below */               \
-        _Static_assert(sizeof(type) % sizeof(uint64_t) == 0, "it must have whole words");          \
+        static_assert(sizeof(type) % sizeof(uint64_t) == 0, "it must have whole words");           \
     }
 
 /* `value` points to a struct of the published type. */
@@ -30,7 +30,7 @@
 /* Read only the members before `member`, which must begin a word. */
 #define GV_READ_PUBLISHED_UNTIL(from, value, member)                                               \
     gv_published_load((from).words, value,                                                         \
-                      offsetof(__typeof__((from).unused), member) / sizeof(uint64_t))
+                      offsetof(typeof((from).unused), member) / sizeof(uint64_t))
 
 static inline void gv_published_store(_Atomic uint64_t *words, const void *value, size_t count)
 {

@@ -6,7 +6,6 @@
 #ifndef GV_BASE_SLICE_H
 #define GV_BASE_SLICE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -23,10 +22,7 @@ static inline struct gv_slice gv_slice_of(const void *data, size_t len)
 }
 
 /** The initializer of a slice of a string literal, usable for static data. */
-#define GV_SLICE(literal)                                                                          \
-    {                                                                                              \
-        .data = (const uint8_t *)("" literal), .len = sizeof(literal) - 1                          \
-    }
+#define GV_SLICE(literal) {.data = (const uint8_t *)("" literal), .len = sizeof(literal) - 1}
 
 /** The bytes of a NUL-terminated string, without its NUL. */
 static inline struct gv_slice gv_slice_text(const char *text)

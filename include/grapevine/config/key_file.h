@@ -15,7 +15,6 @@
 #define GV_CONFIG_KEY_FILE_H
 
 #include "grapevine/base/buf.h"
-#include <stdbool.h>
 
 /* Limit of tenants, in bytes: A file of keys. Beyond: The configuration is refused. */
 #define GV_KEY_FILE_BYTES_MAX (32u * 1024 * 1024)

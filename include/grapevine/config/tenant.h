@@ -10,7 +10,6 @@
 #include "grapevine/base/slice.h"
 #include "grapevine/config/config.h"
 #include "grapevine/routing/tenants/rate_limit.h"
-#include <stdbool.h>
 
 /* Limit of tenants: Requests per second in --tenant-rate-limit. Beyond: The configuration is
  * refused. */

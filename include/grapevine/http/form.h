@@ -6,7 +6,6 @@
 #define GV_HTTP_FORM_H
 
 #include "grapevine/base/slice.h"
-#include <stdbool.h>
 
 /**
  * Find the value of the first field `name`. `content_type` is the header of the message, which

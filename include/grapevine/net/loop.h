@@ -10,7 +10,6 @@
 
 #include "grapevine/base/err.h"
 #include "grapevine/base/list.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

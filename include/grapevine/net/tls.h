@@ -15,7 +15,6 @@
 #define GV_NET_TLS_H
 
 #include "grapevine/base/err.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

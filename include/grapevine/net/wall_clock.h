@@ -8,7 +8,6 @@
 #ifndef GV_NET_WALL_CLOCK_H
 #define GV_NET_WALL_CLOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /** The system clock, in milliseconds since 1970. */

@@ -22,7 +22,6 @@
 
 #include "grapevine/base/err.h"
 #include "grapevine/base/list.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_CONCURRENCY_WAITING_MAX 1000000u /* the largest value of --queue-size */

@@ -3,7 +3,6 @@
 #define GV_VERDICT_JSON_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <string.h>
 
 /** The text of a member; "" when it is absent or no string. Borrowed. */

@@ -10,7 +10,6 @@
 #define GV_ADMIN_SELECTOR_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* Limit of administration, in bytes with NUL: The `selector` of a call through `/v1/rl/engine`.
  * Beyond: 400 `invalid_selector`. */

@@ -1,8 +1,6 @@
 /* events.c - see events.h. */
 #include "admin/dashboard/events.h"
 
-#include <stdbool.h>
-
 void gv_events_init(struct gv_events *events)
 {
     *events = (struct gv_events){.conditions = json_object(), .entries = json_array()};

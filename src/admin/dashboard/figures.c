@@ -39,7 +39,7 @@ static const char *const names[] = {"requests",
                                     "300s",
                                     "600s",
                                     "longer"};
-_Static_assert(sizeof names / sizeof names[0] == GV_FIGURE_COUNT, "one name for each figure");
+static_assert(sizeof names / sizeof names[0] == GV_FIGURE_COUNT, "one name for each figure");
 
 void gv_figures_add(struct gv_figures *figures, const struct gv_figures *more, double factor)
 {

@@ -9,7 +9,6 @@
 #define GV_ADMIN_DASHBOARD_SATURATION_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_SATURATION_WAITING_MIN   2    /* requests; fewer begin nothing */

@@ -9,7 +9,6 @@
 #include "grapevine/base/metric.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 
 enum gv_token_time {
     GV_TOKEN_TIME_FIRST = 0,

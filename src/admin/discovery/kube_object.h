@@ -5,7 +5,6 @@
 #define GV_ADMIN_DISCOVERY_KUBE_OBJECT_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #define GV_KUBE_NAME_BYTES 320 /* a namespace of 63 bytes, '/', a name of 253, and a NUL */
 

@@ -10,7 +10,6 @@
 #define GV_ADMIN_PREFILL_REPORT_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limit of monitoring: Senders that each node reports to `vinectl cache`, and that it lists.

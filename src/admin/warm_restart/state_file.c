@@ -8,9 +8,9 @@
 #include "grapevine/routing/sessions/saved_turns.h"
 #include <errno.h>
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "numbers are copied as they are");
-_Static_assert(sizeof(struct gv_state_header) == 40 && sizeof(struct gv_state_worker) == 152,
-               "another layout needs another version");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "numbers are copied as they are");
+static_assert(sizeof(struct gv_state_header) == 40 && sizeof(struct gv_state_worker) == 152,
+              "another layout needs another version");
 
 struct writer {
     struct gv_buf content; /* owned */

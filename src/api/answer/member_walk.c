@@ -189,8 +189,8 @@ struct gv_slice gv_member_walk_collect(const struct gv_walk_find *find, uint8_t 
 static bool pass(struct gv_member_walk *walk, struct gv_slice *bytes)
 {
     /* A comma matters only outside the objects and arrays that are passed. */
-    static const uint8_t marks[256] = {
-        [','] = 1, ['"'] = 2, ['['] = 2, [']'] = 2, ['{'] = 2, ['}'] = 2};
+    static const uint8_t marks[256] = {[','] = 1, ['"'] = 2, ['['] = 2,
+                                       [']'] = 2, ['{'] = 2, ['}'] = 2};
     uint32_t count = walk->skipped_count;
     while (bytes->len > 0) {
         const uint8_t *at = bytes->data;

@@ -12,10 +12,12 @@
 #define ANTHROPIC GV_PUBLIC_ANTHROPIC
 
 #define ROW(of, what, text, other, url, ...)                                                       \
-    {                                                                                              \
-        .kind = (of), .type = GV_PROVIDER_RULE_##what, .subject = (text), .value = (other),        \
-        .source = (url), __VA_ARGS__                                                               \
-    }
+    {.kind = (of),                                                                                 \
+     .type = GV_PROVIDER_RULE_##what,                                                              \
+     .subject = (text),                                                                            \
+     .value = (other),                                                                             \
+     .source = (url),                                                                              \
+     __VA_ARGS__}
 #define HOST(kind, host, source)            ROW(kind, HOST, host, NULL, source, .apis = 0)
 #define MODEL(kind, prefix, source)         ROW(kind, MODEL, prefix, NULL, source, .apis = 0)
 #define PATH(kind, in, from, to, source)    ROW(kind, PATH, from, to, source, .apis = (in))

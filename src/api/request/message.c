@@ -377,7 +377,7 @@ enum gv_err gv_messages_read_input(struct gv_messages *messages, struct gv_json_
 static enum gv_err on_system_part(void *owner, struct gv_json_value *value)
 {
     static const char billing[] = "\x0ex-anthropic-billing-header";
-    _Static_assert(GV_TAG_TEXT == 0x0e, "the tag in front of the text");
+    static_assert(GV_TAG_TEXT == 0x0e, "the tag in front of the text");
     struct gv_messages *messages = owner;
     struct gv_buf *text = messages->text;
     size_t from = text->len;

@@ -22,7 +22,7 @@
 #define FIRST_MODELS  16
 #define WEIGHTS_BYTES (GV_RULE_NAMES_MAX * sizeof "4294967295")
 
-_Static_assert(GV_RULE_NAMES_MAX <= FIRST_MODELS, "the targets of a rule fit into `models`");
+static_assert(GV_RULE_NAMES_MAX <= FIRST_MODELS, "the targets of a rule fit into `models`");
 
 /* ---- names ---- */
 

@@ -21,10 +21,10 @@ struct text {
     size_t len;
 };
 
-_Static_assert(sizeof label + GV_GOSSIP_IDENTITY_BYTES + GV_MESH_ID_MAX + GV_NODE_NAME_MAX + 18 +
-                       19 + 128 + 24 <
-                   TEXT_ROOM,
-               "the longest record fits");
+static_assert(sizeof label + GV_GOSSIP_IDENTITY_BYTES + GV_MESH_ID_MAX + GV_NODE_NAME_MAX + 18 +
+                      19 + 128 + 24 <
+                  TEXT_ROOM,
+              "the longest record fits");
 
 static void put(struct text *text, const void *bytes, size_t len)
 {

@@ -240,9 +240,9 @@ static void log_status(struct gv_gossip *gossip, const struct gv_peer *peer)
     static const char *const events[] = {"member.alive", "member.suspect", "member.dead",
                                          "member.left"};
     static const enum gv_log_level levels[] = {GV_LOG_INFO, GV_LOG_WARN, GV_LOG_WARN, GV_LOG_INFO};
-    _Static_assert(sizeof events / sizeof events[0] == GV_MEMBER_STATUS_COUNT &&
-                       sizeof levels / sizeof levels[0] == GV_MEMBER_STATUS_COUNT,
-                   "one per status");
+    static_assert(sizeof events / sizeof events[0] == GV_MEMBER_STATUS_COUNT &&
+                      sizeof levels / sizeof levels[0] == GV_MEMBER_STATUS_COUNT,
+                  "one per status");
     /* Event member.alive (info): A node has joined the cluster, or responds again.
      * Event member.suspect (warn): A node does not respond to probes. It is declared dead unless it
      * responds soon.

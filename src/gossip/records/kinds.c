@@ -143,11 +143,11 @@ static const struct gv_kind kinds[] = {
 /* Every version with typed records knows the kinds up to PROVIDER_PAUSE. */
 #define FIRST_OF(value, ...) (value)
 #define CHECK_ROW(KIND, name, Message, key, count, ...)                                            \
-    _Static_assert((key) <= GV_RECORD_KEY_MAX &&                                                   \
-                       (GV_KIND_##KIND <= GV_KIND_PROVIDER_PAUSE ||                                \
-                        ((count) <= GV_UNKNOWN_RECORDS_MAX &&                                      \
-                         FIRST_OF(__VA_ARGS__, 0) <= GV_UNKNOWN_VALUE_MAX)),                       \
-                   "older nodes would not keep all records of the kind " #KIND);
+    static_assert((key) <= GV_RECORD_KEY_MAX &&                                                    \
+                      (GV_KIND_##KIND <= GV_KIND_PROVIDER_PAUSE ||                                 \
+                       ((count) <= GV_UNKNOWN_RECORDS_MAX &&                                       \
+                        FIRST_OF(__VA_ARGS__, 0) <= GV_UNKNOWN_VALUE_MAX)),                        \
+                  "older nodes would not keep all records of the kind " #KIND);
 #define GV_SHARED_KIND CHECK_ROW
 #define GV_NODE_KIND   CHECK_ROW
 #include "grapevine/gossip/record_kinds.def"

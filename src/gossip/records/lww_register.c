@@ -14,7 +14,7 @@
 /* One allocation for many entries; it is freed with the last of them. */
 struct block {
     size_t entry_count;
-    _Alignas(max_align_t) uint8_t entries[];
+    alignas(max_align_t) uint8_t entries[];
 };
 
 struct gv_lww_entry {
@@ -22,7 +22,7 @@ struct gv_lww_entry {
     struct block *block;            /* where it lies; NULL: in an allocation of its own */
     size_t memory_bytes;
     uint64_t hash;
-    _Alignas(max_align_t) uint8_t memory[];
+    alignas(max_align_t) uint8_t memory[];
 };
 
 static void free_entry(struct gv_lww_entry *entry)
@@ -95,7 +95,7 @@ static size_t wire_bytes(const struct gv_shared_record *record)
 
 static size_t aligned(size_t bytes)
 {
-    return (bytes + _Alignof(max_align_t) - 1) / _Alignof(max_align_t) * _Alignof(max_align_t);
+    return (bytes + alignof(max_align_t) - 1) / alignof(max_align_t) * alignof(max_align_t);
 }
 
 /* An allocator that cuts pieces off the memory at `*cursor`, which was measured before. */

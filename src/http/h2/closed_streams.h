@@ -13,7 +13,6 @@
 #ifndef GV_HTTP_H2_CLOSED_STREAMS_H
 #define GV_HTTP_H2_CLOSED_STREAMS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_CLOSED_STREAMS_MAX 64u

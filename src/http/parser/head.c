@@ -45,7 +45,7 @@ const char *gv_method_name(enum gv_method method)
         [GV_METHOD_PUT] = "PUT",         [GV_METHOD_PATCH] = "PATCH", [GV_METHOD_DELETE] = "DELETE",
         [GV_METHOD_OPTIONS] = "OPTIONS", [GV_METHOD_OTHER] = "OTHER",
     };
-    _Static_assert(sizeof names / sizeof names[0] == GV_METHOD_COUNT, "a name for every method");
+    static_assert(sizeof names / sizeof names[0] == GV_METHOD_COUNT, "a name for every method");
     GV_ASSERT(method >= 0 && method < GV_METHOD_COUNT);
     return names[method];
 }

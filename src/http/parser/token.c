@@ -3,8 +3,8 @@
  */
 #include "http/parser/token.h"
 
-#define LOW(c)  (UINT64_C(1) << (c))      /* characters 0 to 63 */
-#define HIGH(c) (UINT64_C(1) << ((c)-64)) /* characters 64 to 127 */
+#define LOW(c)  (UINT64_C(1) << (c))        /* characters 0 to 63 */
+#define HIGH(c) (UINT64_C(1) << ((c) - 64)) /* characters 64 to 127 */
 #define DIGITS  (UINT64_C(0x3ff) << '0')
 #define LETTERS ((UINT64_C(0x3ffffff) << ('A' - 64)) | (UINT64_C(0x3ffffff) << ('a' - 64)))
 

@@ -55,8 +55,8 @@ static bool key_at(void *owner, uint32_t number, struct gv_slice *key)
 
 static bool key_sums(void *owner, struct gv_slice key, uint64_t sums[GV_GOSSIP_BUCKETS])
 {
-    _Static_assert(GV_GOSSIP_BUCKETS == GV_TRIES_BUCKETS,
-                   "anti-entropy compares the buckets of the tries");
+    static_assert(GV_GOSSIP_BUCKETS == GV_TRIES_BUCKETS,
+                  "anti-entropy compares the buckets of the tries");
     struct gv_mesh *mesh = owner;
     uint32_t count;
     uint64_t *hashes = hash_urls(mesh, &count);

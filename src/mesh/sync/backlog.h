@@ -11,7 +11,6 @@
 #define GV_MESH_BACKLOG_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 struct gv_backlog {

@@ -12,7 +12,6 @@
 #define GV_MESH_LOST_OPERATIONS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct gv_lost_operations {

@@ -47,7 +47,7 @@ bool gv_operations_next(void *owner, uint8_t cursor[32], const struct gv_gossip_
 {
     struct gv_operation_reader *reader = owner;
     struct gv_tries_cursor at;
-    _Static_assert(sizeof at <= 32, "a cursor of the tries fits into one of the engine");
+    static_assert(sizeof at <= 32, "a cursor of the tries fits into one of the engine");
     memcpy(&at, cursor, sizeof at);
     do {
         if (!next_of(reader, &at, part, since_stamp)) {

@@ -27,9 +27,9 @@ static uint32_t trust_to_publish(const struct gv_mesh *mesh, uint32_t index)
     return is_lowered ? permille : 0;
 }
 
-_Static_assert((int)MESH__CACHE_EVENTS__EVENTS_DECISIVE == (int)GV_EVENTS_DECISIVE &&
-                   (int)MESH__WORKER_STATE__REFUSED == (int)GV_WORKER_REFUSED,
-               "the numbers travel as they are");
+static_assert((int)MESH__CACHE_EVENTS__EVENTS_DECISIVE == (int)GV_EVENTS_DECISIVE &&
+                  (int)MESH__WORKER_STATE__REFUSED == (int)GV_WORKER_REFUSED,
+              "the numbers travel as they are");
 
 /* A load, with the memory that it points to. */
 struct load_record {

@@ -1,9 +1,9 @@
 /* provider_sync.c - see provider_sync.h. */
 #include "mesh/sync/provider_sync.h"
 
-_Static_assert((int)MESH__PAUSE_REASON__PAUSE_THROTTLED == (int)GV_PAUSE_THROTTLED &&
-                   (int)MESH__PAUSE_REASON__PAUSE_NO_CREDIT == (int)GV_PAUSE_NO_CREDIT,
-               "the numbers travel as they are");
+static_assert((int)MESH__PAUSE_REASON__PAUSE_THROTTLED == (int)GV_PAUSE_THROTTLED &&
+                  (int)MESH__PAUSE_REASON__PAUSE_NO_CREDIT == (int)GV_PAUSE_NO_CREDIT,
+              "the numbers travel as they are");
 
 /* Limit of models, in bytes: The prompts that are remembered for one model of a provider, about
  * 2,500 sessions of 100,000 tokens. Beyond: The oldest sessions count as new ones. */

@@ -4,12 +4,11 @@
 #include "grapevine/base/map.h"
 #include <math.h>
 
-_Static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_FLOWS_MAX, "every flow of a notice travels");
-_Static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_PLACES_MAX, "and every place");
-_Static_assert(GV_NOTICE_LIFETIME_MS <= GV_NOTICE_STALE_MS, "none is stale when it arrives");
-_Static_assert((int)MESH__HOLD_REASON__HOLD_TURN == (int)GV_HOLD_TURN,
-               "reasons travel as they are");
-_Static_assert((int)MESH__QUEUE__LANE__LANE_UNTIMED == (int)GV_LANE_UNTIMED, "and so do lanes");
+static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_FLOWS_MAX, "every flow of a notice travels");
+static_assert(GV_NOTICE_ITEMS_MAX == GV_NOTICE_PLACES_MAX, "and every place");
+static_assert(GV_NOTICE_LIFETIME_MS <= GV_NOTICE_STALE_MS, "none is stale when it arrives");
+static_assert((int)MESH__HOLD_REASON__HOLD_TURN == (int)GV_HOLD_TURN, "reasons travel as they are");
+static_assert((int)MESH__QUEUE__LANE__LANE_UNTIMED == (int)GV_LANE_UNTIMED, "and so do lanes");
 
 /* Something that has never happened has the time 0, and the greatest age. */
 static uint32_t age_of(uint64_t then_ms, uint64_t wall_ms)

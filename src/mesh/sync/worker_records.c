@@ -51,7 +51,7 @@ static struct record *record_of(struct gv_mesh *mesh, struct gv_slice url)
     return record;
 }
 
-_Static_assert((int)MESH__POOL__DECODE == (int)GV_POOL_DECODE, "pools travel as they are");
+static_assert((int)MESH__POOL__DECODE == (int)GV_POOL_DECODE, "pools travel as they are");
 
 /* `worker` borrows the models. */
 static void read_record(struct gv_worker *worker, struct gv_slice url, const Mesh__Worker *given)

@@ -9,7 +9,6 @@
 
 #include "grapevine/base/addr.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_BACKOFF_SLOTS    64

@@ -10,7 +10,6 @@
 #ifndef GV_MESH_DATAGRAM_GRACE_H
 #define GV_MESH_DATAGRAM_GRACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_DATAGRAM_GRACE_MS  10000u

@@ -10,7 +10,7 @@
 static void write_fingerprint(uint64_t fingerprint, char value[GV_HANDSHAKE_CHECK_VALUE_BYTES])
 {
     struct gv_key_id id;
-    _Static_assert(GV_KEY_ID_TEXT_BYTES <= GV_HANDSHAKE_CHECK_VALUE_BYTES, "an id fits");
+    static_assert(GV_KEY_ID_TEXT_BYTES <= GV_HANDSHAKE_CHECK_VALUE_BYTES, "an id fits");
     memcpy(id.bytes, &fingerprint, sizeof id.bytes);
     (void)gv_key_id_format(id, value);
 }

@@ -14,7 +14,6 @@
 
 #include "grapevine/base/addr.h"
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #define GV_TLS_LIMIT_ROWS     2
 #define GV_TLS_LIMIT_COUNTERS 8192 /* in a row; a power of two */

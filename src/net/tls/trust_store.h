@@ -8,7 +8,6 @@
 #define GV_NET_TRUST_STORE_H
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 /* Lets `context` trust the host's authorities. SSL_CERT_FILE and SSL_CERT_DIR replace the host's
  * file and folder, as in every program with OpenSSL. A host without any authority is no failure.

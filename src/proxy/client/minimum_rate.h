@@ -9,7 +9,6 @@
 #ifndef GV_PROXY_MINIMUM_RATE_H
 #define GV_PROXY_MINIMUM_RATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,7 @@
 #include "proxy/send/pulling.h"
 #include "proxy/send/sending.h"
 
-#define STATUS_UNFIT         422u /* the status that is reported for a worker with no working method */
+#define STATUS_UNFIT 422u /* the status that is reported for a worker with no working method */
 #define TOKENIZER_TIMEOUT_MS 60000u /* for a question that bypasses the engine's queue */
 
 GV_METRIC(ignored_family, GAUGE, "gv_stream_token_ids_ignored_timestamp_seconds",

@@ -23,8 +23,8 @@
 /* Failed handovers that one request records. Later ones count against the worker that reports
  * them. */
 #define GV_BLAME_FAILURES_MAX 8
-#define GV_BLAME_NEITHER      2          /* in place of a leg's index: neither leg */
-#define GV_BLAME_NEW          UINT32_MAX /* in place of a worker's index: any worker not yet tried */
+#define GV_BLAME_NEITHER      2 /* in place of a leg's index: neither leg */
+#define GV_BLAME_NEW UINT32_MAX /* in place of a worker's index: any worker not yet tried */
 
 /* An engine waits 15 to 300 s for its partner before it fails. Failures so far apart would leave
  * the circuit breaker's window before enough of them had happened to open it. So a failure counts

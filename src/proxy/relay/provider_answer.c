@@ -11,7 +11,7 @@
 /* A shorter key is a placeholder such as "x", and masking it would garble the error. */
 #define SECRET_BYTES_MIN 8u
 
-_Static_assert(GV_PROVIDER_ERROR_WORD_MAX == GV_PROVIDER_WORD_MAX, "the words are copied whole");
+static_assert(GV_PROVIDER_ERROR_WORD_MAX == GV_PROVIDER_WORD_MAX, "the words are copied whole");
 
 GV_METRIC(
     pauses, COUNTER, "gv_provider_pauses_total",

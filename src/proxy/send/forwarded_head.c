@@ -17,7 +17,7 @@
 void gv_forwarded_head_begin(struct gv_request *request)
 {
     const char *id = gv_api_bare_id(request->client->request_id);
-    _Static_assert(sizeof request->ids.attempt >= GV_REQUEST_ID_BYTES + 17, "a dash and 16 digits");
+    static_assert(sizeof request->ids.attempt >= GV_REQUEST_ID_BYTES + 17, "a dash and 16 digits");
     char *at = stpcpy(stpcpy(request->ids.attempt, id), "-");
     gv_text_hex(gv_prng_next(&request->proxy->prng), 16, at);
     at[16] = '\0';

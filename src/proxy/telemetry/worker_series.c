@@ -64,8 +64,8 @@ GV_METRIC(token_times, HISTOGRAM, "gv_token_time_seconds",
                     "Buckets are at most 10 % wide from 0.1 ms to 600 s. Adapters count for their "
                     "worker's first model, and models beyond 32 as `other`.");
 
-_Static_assert(sizeof gv_metric_seconds_bounds / sizeof(double) + 1 == GV_WORKER_METRICS_BUCKETS,
-               "one bucket for each bound, and one for longer times");
+static_assert(sizeof gv_metric_seconds_bounds / sizeof(double) + 1 == GV_WORKER_METRICS_BUCKETS,
+              "one bucket for each bound, and one for longer times");
 
 static const struct gv_metric_family *const pair_families[] = {
     &requests, &input_tokens, &output_tokens, &cache_queries, &cache_hits, &first_token, &duration};

@@ -15,7 +15,7 @@ double gv_score(const struct gv_cost_job *job, const struct gv_offer *offer,
                 struct gv_candidate *listed)
 {
     const double costs[] = {GV_COST_LIST(COST_VALUE)};
-    _Static_assert(sizeof costs <= sizeof listed->costs, "raise GV_COSTS_MAX");
+    static_assert(sizeof costs <= sizeof listed->costs, "raise GV_COSTS_MAX");
     const uint32_t count = sizeof costs / sizeof costs[0];
     double sum = 0;
     for (uint32_t i = 0; i < count; i++) {

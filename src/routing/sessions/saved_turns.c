@@ -15,8 +15,8 @@ struct slot_v1 {
     };
 };
 
-_Static_assert(sizeof(struct slot_v1) == 52 && sizeof(struct gv_turn_record) == GV_SAVED_TURN_BYTES,
-               "another layout needs another version");
+static_assert(sizeof(struct slot_v1) == 52 && sizeof(struct gv_turn_record) == GV_SAVED_TURN_BYTES,
+              "another layout needs another version");
 
 bool gv_saved_turns_get(struct gv_turn_table *sessions, uint32_t at,
                         uint8_t saved[GV_SAVED_TURN_BYTES])

@@ -9,10 +9,10 @@
 #define MORE         0x80u /* another byte of the varint follows */
 #define STATE_BYTES  4u    /* of a varint with the 23 bits of GV_NOTE_STATE */
 
-_Static_assert(1 + GV_NOTE_STATE * HASH_BYTES + STATE_BYTES + VARINT_BYTES + 1 <=
-                   GV_MARKS_NOTE_BYTES,
-               "the longest note fits");
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "hashes are copied as they are");
+static_assert(1 + GV_NOTE_STATE * HASH_BYTES + STATE_BYTES + VARINT_BYTES + 1 <=
+                  GV_MARKS_NOTE_BYTES,
+              "the longest note fits");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "hashes are copied as they are");
 
 void gv_turn_note_encode(const uint32_t fields[GV_NOTE_FIELD_COUNT], uint8_t rejections,
                          struct gv_marks *marks)

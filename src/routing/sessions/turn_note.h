@@ -10,7 +10,6 @@
 #define GV_ROUTING_TURN_NOTE_H
 
 #include "grapevine/base/marks.h"
-#include <stdbool.h>
 
 #define GV_NOTE_VERSION 1u
 

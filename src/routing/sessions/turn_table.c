@@ -3,7 +3,7 @@
 
 #include "grapevine/base/mem.h"
 
-_Static_assert(sizeof(struct gv_turn_entry) == GV_SESSION_RECORD_BYTES, "the manual has this size");
+static_assert(sizeof(struct gv_turn_entry) == GV_SESSION_RECORD_BYTES, "the manual has this size");
 
 /* ---- the index ---- */
 

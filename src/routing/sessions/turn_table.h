@@ -24,7 +24,7 @@ enum gv_turn_flag {
     GV_TURN_REJECTIONS = 8 /* gv_session.rejections is multiplied by this */
 };
 
-_Static_assert(GV_TURN_REJECTIONS << GV_SESSION_REJECTERS_MAX == UINT8_MAX + 1, "they fill a byte");
+static_assert(GV_TURN_REJECTIONS << GV_SESSION_REJECTERS_MAX == UINT8_MAX + 1, "they fill a byte");
 
 /* Hashes include the tenant, and are 0 if they are not known. */
 struct gv_turn {
@@ -66,7 +66,7 @@ enum gv_turn_index {
 };
 
 #define GV_KEY_BIT(index) ((uint16_t)(1U << (index)))
-#define GV_KEYS_TAGGED    (GV_KEY_BIT(GV_BY_LAST) | GV_KEY_BIT(GV_BY_ANCHOR) | GV_KEY_BIT(GV_BY_TAIL))
+#define GV_KEYS_TAGGED (GV_KEY_BIT(GV_BY_LAST) | GV_KEY_BIT(GV_BY_ANCHOR) | GV_KEY_BIT(GV_BY_TAIL))
 
 #define GV_TURN_INDEXES ((uint32_t)GV_BY_TAIL)
 

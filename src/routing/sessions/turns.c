@@ -4,7 +4,7 @@
 
 #define FLAG_VALUES 8u /* of the flags below GV_TURN_REJECTIONS together */
 
-_Static_assert(GV_WORKERS_MAX <= UINT16_MAX, "a worker's index fits into a turn");
+static_assert(GV_WORKERS_MAX <= UINT16_MAX, "a worker's index fits into a turn");
 
 /* A turn, and what else its keys are made of. */
 struct sent {

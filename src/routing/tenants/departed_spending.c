@@ -13,7 +13,7 @@
 
 #define PARTS 8u /* the bytes of gv_token_limiter_report.expiries */
 
-_Static_assert(GV_TOKEN_LIMITER_DEPARTED_MAX_S < INT8_MAX, "an expiry tells future from past");
+static_assert(GV_TOKEN_LIMITER_DEPARTED_MAX_S < INT8_MAX, "an expiry tells future from past");
 
 static uint64_t expiry_of(const struct gv_token_limiter *limiter, uint64_t at_ms, uint64_t now_ms)
 {

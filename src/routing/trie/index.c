@@ -13,7 +13,7 @@
 #define TOMBSTONE   1u
 /* The maximum load factor is 29/32. Even then three of four buckets have room for all entries that
  * belong there. */
-#define FULL(buckets) ((buckets)*GV_INDEX_SLOTS / 32 * 29)
+#define FULL(buckets) ((buckets) * GV_INDEX_SLOTS / 32 * 29)
 
 static struct gv_index_table *table_at(const struct gv_index *index, uint32_t which)
 {
@@ -86,7 +86,7 @@ static enum gv_err rebuild(struct gv_index *index, uint64_t bucket_count)
     if (memory == NULL) {
         return GV_EFULL;
     }
-    _Static_assert(sizeof(struct gv_index_table) <= sizeof(struct gv_index_bucket), "a line");
+    static_assert(sizeof(struct gv_index_table) <= sizeof(struct gv_index_bucket), "a line");
     uintptr_t first = ((uintptr_t)memory + line - 1) & ~(line - 1);
     struct gv_index_table *made = (struct gv_index_table *)first;
     *made = (struct gv_index_table){.buckets = (struct gv_index_bucket *)(first + line),

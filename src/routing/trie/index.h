@@ -21,7 +21,6 @@
 
 #include "grapevine/base/err.h"
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #ifdef __SSE2__
@@ -45,7 +44,7 @@ struct gv_index_bucket {
     _Atomic uint16_t run_low[GV_INDEX_SLOTS];
     _Atomic uint8_t run_high[GV_INDEX_SLOTS];
 };
-_Static_assert(sizeof(struct gv_index_bucket) == 64, "a bucket is a line of the cache");
+static_assert(sizeof(struct gv_index_bucket) == 64, "a bucket is a line of the cache");
 
 /* A table is immutable once it is published. It is stored in the first cache line of its memory. */
 struct gv_index_table {

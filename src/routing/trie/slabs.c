@@ -36,7 +36,7 @@ struct slab {
     uint32_t out_count; /* chunks that belong to a size class */
 };
 
-_Static_assert(SLAB_CHUNKS_MAX <= 32, "slab.cold has a bit for each chunk");
+static_assert(SLAB_CHUNKS_MAX <= 32, "slab.cold has a bit for each chunk");
 
 struct chunk {
     struct gv_list list;   /* in with_room or full of its size class, or in warm_chunks */
@@ -121,7 +121,7 @@ static uint32_t class_of(uint32_t words)
     }
     uint32_t class = 0;
     while (large_words[class] < words) {
-        class ++;
+        class++;
     }
     return 32 + class;
 }

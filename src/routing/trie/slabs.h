@@ -19,7 +19,6 @@
 #include "grapevine/base/err.h"
 #include "grapevine/base/list.h"
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

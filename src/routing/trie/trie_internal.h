@@ -32,8 +32,8 @@
 #define GV_RUN_NONE     ((1u << 24) - 1)
 #define GV_RUNS_IN_PAGE 512u
 
-_Static_assert(GV_INDEX_RUNS_MAX <= GV_RUN_NONE, "no run has the number of none");
-_Static_assert((GV_ANCHOR_BLOCKS & (GV_ANCHOR_BLOCKS - 1)) == 0, "a power of two");
+static_assert(GV_INDEX_RUNS_MAX <= GV_RUN_NONE, "no run has the number of none");
+static_assert((GV_ANCHOR_BLOCKS & (GV_ANCHOR_BLOCKS - 1)) == 0, "a power of two");
 
 struct gv_run {
     _Atomic uint64_t
@@ -52,12 +52,11 @@ struct gv_run {
 #define GV_RUN_WORDS 3u
 #define GV_RUN_LONG  0x8000u
 #define GV_SHORT_MAX (64u - GV_RUN_WORDS) /* blocks of a short run, which is one array */
-_Static_assert(sizeof(struct gv_run) == GV_RUN_WORDS * sizeof(uint64_t), "a header of three words");
-_Static_assert(GV_RUN_MAX < 1u << 14, "an offset fits");
-_Static_assert(GV_SEGMENT_BLOCKS <= GV_SLAB_WORDS_MAX, "a segment is of the cells");
-_Static_assert(GV_RUN_WORDS + 1 + GV_RUN_MAX / GV_SEGMENT_BLOCKS <= 64,
-               "so is a long run's header");
-_Static_assert(GV_FINGERPRINTS_MAX <= UINT16_MAX + 1, "a depth fits");
+static_assert(sizeof(struct gv_run) == GV_RUN_WORDS * sizeof(uint64_t), "a header of three words");
+static_assert(GV_RUN_MAX < 1u << 14, "an offset fits");
+static_assert(GV_SEGMENT_BLOCKS <= GV_SLAB_WORDS_MAX, "a segment is of the cells");
+static_assert(GV_RUN_WORDS + 1 + GV_RUN_MAX / GV_SEGMENT_BLOCKS <= 64, "so is a long run's header");
+static_assert(GV_FINGERPRINTS_MAX <= UINT16_MAX + 1, "a depth fits");
 
 /* A worker holds the leading `upto` blocks of a run with at least this stamp. */
 struct gv_span {
@@ -65,7 +64,7 @@ struct gv_span {
     uint32_t upto; /* 1..GV_RUN_MAX */
     uint32_t stamp;
 };
-_Static_assert(GV_WORKERS_MAX <= 1 << 15, "a worker fits a packed span");
+static_assert(GV_WORKERS_MAX <= 1 << 15, "a worker fits a packed span");
 
 /* Sorted by worker, then `upto`. The stamps of a worker fall strictly with depth. A single span may
  * be replaced in place; any other change makes a new array. */

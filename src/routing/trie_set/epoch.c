@@ -12,8 +12,8 @@
 #define PIECE_BYTES                                                                                \
     ((size_t)1 << 20) /* of large memory that one write may unmap: less than 0.1 ms */
 
-static _Atomic uint32_t thread_count;     /* threads that have a number */
-static _Thread_local uint32_t own_number; /* the thread's number plus one; 0: it has none yet */
+static _Atomic uint32_t thread_count;    /* threads that have a number */
+static thread_local uint32_t own_number; /* the thread's number plus one; 0: it has none yet */
 
 uint32_t gv_thread_number(void)
 {

@@ -28,7 +28,7 @@ struct gv_sightings {
     _Atomic uint32_t added_blocks[GV_WORKERS_MAX]; /* since the start; they wrap */
 };
 
-_Static_assert(GV_WORKERS_MAX <= UINT16_MAX, "a worker's index fits into an entry");
+static_assert(GV_WORKERS_MAX <= UINT16_MAX, "a worker's index fits into an entry");
 
 struct gv_sightings *gv_sightings_new(size_t bytes)
 {

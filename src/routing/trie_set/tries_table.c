@@ -78,7 +78,7 @@ static struct gv_keyed_trie *find_in_table(const struct gv_tries *tries, const c
 
 /* A cache of the thread's last lookup, because most lookups are for the same key. It is valid until
  * a trie of the set is removed. No two sets of tries ever have the same number. */
-static _Thread_local struct {
+static thread_local struct {
     uint64_t tries;
     uint64_t removal_count;
     struct gv_keyed_trie *keyed;

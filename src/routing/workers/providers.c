@@ -20,7 +20,7 @@ struct entry {
     struct gv_provider_rejection rejection; /* the last one */
 };
 
-_Static_assert(GV_PROVIDER_OUTCOMES_MAX == 64, "an outcome is one bit of a word");
+static_assert(GV_PROVIDER_OUTCOMES_MAX == 64, "an outcome is one bit of a word");
 
 static struct entry *entry_of(const struct gv_provider_model *model)
 {

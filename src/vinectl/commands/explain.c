@@ -16,7 +16,7 @@
 #define REQUEST_BYTES_MAX ((size_t)8 * 1024 * 1024)
 #define CHAT_PATH         "/v1/chat/completions"
 #define PATH_BYTES_MAX    4096
-#define ROWS_SHOWN        20 /* of candidates and of workers passed over, unless more are asked for */
+#define ROWS_SHOWN 20 /* of candidates and of workers passed over, unless more are asked for */
 
 static bool read_request(const char *path, struct gv_buf *request)
 {

@@ -120,7 +120,7 @@ static char **make_environment(void)
 }
 
 /* A session of its own keeps the terminal's signals from the child, so that only vinectl acts. */
-static _Noreturn void execute(const char *const *argv, int output, pid_t parent)
+[[noreturn]] static void execute(const char *const *argv, int output, pid_t parent)
 {
     for (size_t slot = 0; slot < CHILDREN_MAX; slot++) {
         pids[slot] = 0;

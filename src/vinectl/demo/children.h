@@ -9,7 +9,6 @@
 #define GV_VINECTL_DEMO_CHILDREN_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #define CHILDREN_MAX     7

@@ -23,7 +23,7 @@
 #define READY_S          60
 #define RESTART_S        10 /* long enough to see the gap on the dashboard */
 
-_Static_assert(DEMO_ENGINES + DEMO_NODES == CHILDREN_MAX, "each program has a slot");
+static_assert(DEMO_ENGINES + DEMO_NODES == CHILDREN_MAX, "each program has a slot");
 
 const char *const demo_node_names[DEMO_NODES] = {"vine-a", "vine-b", "vine-c"};
 

@@ -58,7 +58,7 @@ class Call:
                 self.read_events(response)
             else:
                 self.body = response.read().decode(errors="replace")
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             self.is_cut = True
         finally:
             self.connection.close()

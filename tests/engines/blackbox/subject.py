@@ -144,7 +144,7 @@ class Subject:
             check(self)
         except StuckError as error:
             differences.append(str(error))
-        except (LookupError, TypeError, ValueError):  # an answer lacks what the check reads
+        except LookupError, TypeError, ValueError:  # an answer lacks what the check reads
             differences.append(traceback.format_exc())
         finally:
             self.leave_all()

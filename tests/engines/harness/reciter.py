@@ -11,7 +11,6 @@ from __future__ import annotations
 import json
 import re
 from pathlib import Path
-from typing import TypeAlias
 
 import numpy as np
 import numpy.typing as npt
@@ -20,7 +19,7 @@ from tokenizers import Regex, Tokenizer, decoders, models, pre_tokenizers, train
 from harness import model
 from harness.scripts import SCRIPTS, TOOLS
 
-Array: TypeAlias = npt.NDArray[np.float64]
+type Array = npt.NDArray[np.float64]
 
 LOST, IMAGE = "<lost>", "<image>"
 TAGS = ["<think>", "</think>", "<tool_call>", "</tool_call>", "</tool_response>", LOST, IMAGE]

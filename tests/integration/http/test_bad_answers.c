@@ -83,11 +83,8 @@ struct row {
     const char *body; /* of a complete answer; NULL: 502, or for 200 a cut answer */
 };
 
-#define ROW(status, ending, body, text)                                                            \
-    {                                                                                              \
-        text, sizeof(text) - 1, ending, status, body                                               \
-    }
-#define BAD(text) ROW(502, STAYS, NULL, text)
+#define ROW(status, ending, body, text) {text, sizeof(text) - 1, ending, status, body}
+#define BAD(text)                       ROW(502, STAYS, NULL, text)
 
 static void check_row(const struct row *row)
 {

@@ -15,10 +15,7 @@ struct row {
     int status;
 };
 
-#define ROW(status, path, body)                                                                    \
-    {                                                                                              \
-        path, body, sizeof(body) - 1, status                                                       \
-    }
+#define ROW(status, path, body) {path, body, sizeof(body) - 1, status}
 
 /* All rows use one connection, so each answer also shows that the one before was read to its end.
  */

@@ -25,10 +25,7 @@ struct row {
     int status;
 };
 
-#define ROW(status, text)                                                                          \
-    {                                                                                              \
-        text, sizeof(text) - 1, status                                                             \
-    }
+#define ROW(status, text) {text, sizeof(text) - 1, status}
 
 /* Everything until the end of the connection, NUL-terminated. */
 static char *read_all(int fd)

@@ -312,7 +312,7 @@ static atomic_bool fake_digest_differs; /* that of the second member is another 
 
 static bool reply_fake_node(struct gv_fake *fake, int fd)
 {
-    static _Thread_local char body[64 * 1024];
+    static thread_local char body[64 * 1024];
     size_t len = 0;
     bool is_second = gv_fake_was_sent(fake, "GET /n1/");
     if (is_second || gv_fake_was_sent(fake, "/grapevine/v1/digest")) {

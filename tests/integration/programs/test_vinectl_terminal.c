@@ -178,7 +178,7 @@ static void watch_repeats_until_a_signal(void)
     struct gv_fake *fake = gv_fake_start(reply_long_names);
     struct on_terminal watch = start(fake->port, 24, ARGS("nodes", "-w", "--interval", "600"));
     CU_ASSERT_TRUE(read_until(watch, "every 600 s"));
-    /* A key ends the first wait. The signal comes after that, because the ThreadSanitizer of GCC 12
+    /* A key ends the first wait. The signal comes after that, because ThreadSanitizer
      * can lose one that arrives as a thread enters its first poll(). */
     all[0] = '\0';
     CU_ASSERT_EQUAL(write(watch.fd, " ", 1), 1);

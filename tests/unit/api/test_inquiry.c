@@ -12,7 +12,7 @@
 
 #define BYTES 4000
 
-#define CHAT(more)      "{" more "'model':'m','stream':true,'messages':[{'role':'user','content':'a'}]}"
+#define CHAT(more) "{" more "'model':'m','stream':true,'messages':[{'role':'user','content':'a'}]}"
 #define RESPONSES(more) "{" more "'model':'m','stream':true,'input':'a'}"
 
 #define TEMPLATE                                                                                   \
@@ -26,7 +26,7 @@
 #define MESSAGES_PROOF(more)                                                                       \
     ("event: message_start\r\n"                                                                    \
      "data: {'message':{'usage':{'input_tokens':1,'cache_read_input_tokens':5}}}\r\n\r\n" more)
-#define RESPONSES_PROMPT       "{'input_messages':[{'tokens':[1,2,3,4]}],'usage':{'input_tokens':4}}"
+#define RESPONSES_PROMPT "{'input_messages':[{'tokens':[1,2,3,4]}],'usage':{'input_tokens':4}}"
 #define RESPONSES_PROOF(count) ("data: {'response':{'usage':{'input_tokens':" #count "}}}\n\n")
 #define IDS                    "'kv_transfer_params':{'prompt_token_ids':[1,2,3,4,7,8]}"
 

@@ -10,7 +10,7 @@ static void allocations_are_zeroed_aligned_and_distinct(void)
     for (size_t bytes = 0; bytes < 300; bytes++) {
         uint8_t *piece = gv_arena_take(&arena, bytes);
         CU_ASSERT_PTR_NOT_NULL_FATAL(piece);
-        CU_ASSERT_EQUAL((uintptr_t)piece % _Alignof(max_align_t), 0);
+        CU_ASSERT_EQUAL((uintptr_t)piece % alignof(max_align_t), 0);
         CU_ASSERT_PTR_NOT_EQUAL(piece, last);
         for (size_t i = 0; i < bytes; i++) {
             CU_ASSERT_EQUAL(piece[i], 0);

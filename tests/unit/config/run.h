@@ -32,7 +32,7 @@ static inline const char *text_of(struct gv_buf *buf)
 
 static inline void load(struct run *run, const char *const *flags, const char *const *environment)
 {
-    char *argv[48] = {(char *)(uintptr_t) "grapevine"};
+    char *argv[48] = {(char *)(uintptr_t)"grapevine"};
     int argc = 1;
     for (; flags != NULL && *flags != NULL; flags++) {
         argv[argc++] = (char *)(uintptr_t)*flags;

@@ -20,7 +20,7 @@ static enum gv_err unpack(const Mesh__Message *message)
  * its value back. */
 #define CHECK_LIMIT(message, field, good, bad)                                                     \
     {                                                                                              \
-        __typeof__(field) before = field;                                                          \
+        typeof(field) before = field;                                                              \
         (field) = (good);                                                                          \
         CU_ASSERT_EQUAL(unpack(message), GV_OK);                                                   \
         (field) = (bad);                                                                           \

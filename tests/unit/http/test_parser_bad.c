@@ -106,10 +106,7 @@ static void check_rows(enum gv_parser_kind kind, const struct row *rows, size_t 
 #define POST             "POST /v1/completions HTTP/1.1\r\nHost: h\r\n"
 #define GET              "GET /x HTTP/1.1\r\nHost: h\r\n"
 #define CHUNKED          POST "Transfer-Encoding: chunked\r\n\r\n"
-#define RAW(text, what)                                                                            \
-    {                                                                                              \
-        text, GV_PROBLEM_##what, sizeof(text) - 1                                                  \
-    }
+#define RAW(text, what)  {text, GV_PROBLEM_##what, sizeof(text) - 1}
 
 static void a_request_has_one_content_length_or_is_chunked(void)
 {

@@ -11,10 +11,7 @@
     {                                                                                              \
         {"room", {(const uint8_t *)"7", 1}},                                                       \
         {                                                                                          \
-            "host",                                                                                \
-            {                                                                                      \
-                (const uint8_t *)"\"h\"", 3                                                        \
-            }                                                                                      \
+            "host", {(const uint8_t *)"\"h\"", 3}                                                  \
         }                                                                                          \
     }
 

@@ -127,7 +127,7 @@ static inline void prepare(struct lie *lie, const char *name)
     lie->member.incarnation = lie->known.incarnation;
     lie->member.http_url = lie->known.http_url;
     lie->member.version = lie->known.version;
-    lie->member.accuser = (char *)(uintptr_t) "rogue";
+    lie->member.accuser = (char *)(uintptr_t)"rogue";
     lie->addr.ip.data = lie->known.gossip_addr.ip;
     lie->addr.ip.len = 4;
     lie->addr.port = lie->known.gossip_addr.port;

@@ -167,7 +167,7 @@ static void repeated_probe_requests_for_one_node_send_one_probe(void)
     Mesh__Packet packet = MESH__PACKET__INIT;
     begin();
     prepare(&own, "rogue");
-    own.member.accuser = (char *)(uintptr_t) "";
+    own.member.accuser = (char *)(uintptr_t)"";
     packet.kind = MESH__PACKET_KIND__PING_REQ;
     packet.target = target;
     packet.self = &own.member;

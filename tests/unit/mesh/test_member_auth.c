@@ -105,10 +105,10 @@ static void a_signed_record_with_any_changed_field_is_refused(void)
     lie.member.gossip = NULL;
     refuses(&lie);
     prepare_signed(&lie, &hello);
-    lie.member.http_url = (char *)(uintptr_t) "http://10.0.0.9:1";
+    lie.member.http_url = (char *)(uintptr_t)"http://10.0.0.9:1";
     refuses(&lie);
     prepare_signed(&lie, &hello);
-    lie.member.version = (char *)(uintptr_t) "0.0.1";
+    lie.member.version = (char *)(uintptr_t)"0.0.1";
     refuses(&lie);
     prepare_signed(&lie, &hello);
     lie.member.boot_id += 1;

@@ -169,8 +169,8 @@ static void contention_outlasts_a_gap_the_longer_the_more_was_contested(void)
     for (uint32_t times = 2; times <= 32; times *= 2) {
         struct gv_swap_record known = {.traffic = {[GV_TRAFFIC_SENT] = 1}};
         struct gv_swap_record record = {
-            .traffic = {
-                [GV_TRAFFIC_SENT] = 2, [GV_TRAFFIC_CONTESTED] = times * LIMIT * 225 / 1000}};
+            .traffic = {[GV_TRAFFIC_SENT] = 2,
+                        [GV_TRAFFIC_CONTESTED] = times * LIMIT * 225 / 1000}};
         uint32_t seconds = 0;
         begin_calm(1);
         gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());

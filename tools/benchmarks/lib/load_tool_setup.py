@@ -14,9 +14,9 @@ from launcher.progress import progress
 from .run import BenchmarkError, output_of
 
 HOME = Path.home() / ".cache/grapevine/load-tools"
-UV = "uv==0.14.0"
+UV = "uv==0.14.1"
 CONDA_CREATE = Path(__file__).resolve().parents[3] / "packaging/setup/conda-create"
-CONDA_PYTHON = "python=3.12"  # Every tool runs on it.
+CONDA_PYTHON = "python=3.13"  # Every tool runs on it.
 TOKENIZER_TOKENS_MAX = 2**30
 TOKENIZER_FILES = ("config.json", "*token*.json", "*token*.model", "vocab.*", "merges.txt", "chat_template.*")
 
@@ -38,13 +38,13 @@ class Package:
         return done.exists() and done.read_text() == repr(self)
 
 
-INFERENCE_PERF = Package("inference-perf", "0.7.0", ">=3.12,<3.14", "0.8 GB")
-AIPERF = Package("aiperf", "0.13.0", ">=3.11,<3.14", "0.9 GB")
+INFERENCE_PERF = Package("inference-perf", "0.7.0", "==3.13.*", "0.8 GB")
+AIPERF = Package("aiperf", "0.13.0", "==3.13.*", "0.9 GB")
 # SGLang's own dependencies would bring kernels for GPUs. These are what its benchmark imports.
 SGLANG = Package(
     "sglang",
     "1.0.1",
-    ">=3.11,<3.14",
+    "==3.13.*",
     "5 GB, most of it PyTorch",
     "torch==2.13.0 torchvision==0.28.0 transformers==5.19.0 aiohttp datasets ipython meteorjson msgspec pillow psutil "
     "pybase64 pydantic pyzmq requests",

@@ -30,7 +30,7 @@ static const char whole_answer[] = WHOLE_HEAD
     "autumn, and whoever passes may take some.\"},\"logprobs\":null,\"finish_reason\":"
     "\"stop\"}],\"usage\":{\"prompt_tokens\":512,\"completion_tokens\":25,"
     "\"total_tokens\":537,\"prompt_tokens_details\":null}}";
-_Static_assert(sizeof whole_answer - sizeof WHOLE_HEAD == 411, "Content-Length");
+static_assert(sizeof whole_answer - sizeof WHOLE_HEAD == 411, "Content-Length");
 
 /* The same chunk repeated, often enough for a batch that begins inside the first one. */
 static const char *chunks(void)
@@ -40,7 +40,7 @@ static const char *chunks(void)
         "\"object\":\"chat.completion.chunk\",\"created\":1700000000,\"model\":\"bench-model\","
         "\"choices\":[{\"index\":0,\"delta\":{\"content\":\"~vine\"},\"logprobs\":null,"
         "\"finish_reason\":null}]}\n\n\r\n";
-    _Static_assert(sizeof chunk - 1 == CHUNK_BYTES, "the id fills the event");
+    static_assert(sizeof chunk - 1 == CHUNK_BYTES, "the id fills the event");
     static char all[SCRIPT_BATCH_MAX + 1][CHUNK_BYTES];
     for (size_t i = 0; all[SCRIPT_BATCH_MAX][0] == '\0'; i++) {
         memcpy(all[i], chunk, CHUNK_BYTES);

@@ -5,12 +5,12 @@
 
 #define STEPS_PER_DOUBLING 4
 #define DOUBLINGS          6
-#define MIDDLE             (STEPS_PER_DOUBLING * DOUBLINGS) /* the step of the load's own intensity */
-#define STEP_COUNT         (2 * MIDDLE + 1)
-#define FLAT_STEPS         2    /* without a gain, after which the peak counts as found */
-#define RISING_SHARE       0.75 /* below saturation, half the intensity gives less of the throughput */
+#define MIDDLE       (STEPS_PER_DOUBLING * DOUBLINGS) /* the step of the load's own intensity */
+#define STEP_COUNT   (2 * MIDDLE + 1)
+#define FLAT_STEPS   2    /* without a gain, after which the peak counts as found */
+#define RISING_SHARE 0.75 /* below saturation, half the intensity gives less of the throughput */
 
-_Static_assert(1 << DOUBLINGS == CAPACITY_RANGE, "the ladder covers the range");
+static_assert(1 << DOUBLINGS == CAPACITY_RANGE, "the ladder covers the range");
 
 static bool is_closed_loop(const struct lab_options *options)
 {

@@ -45,10 +45,11 @@ struct load {
 /* An iteration takes 4.3 ms, whatever is in it. 80,000 prompt tokens a second are 344 per
  * iteration; about 30 requests decode at the same time. */
 #define PUBLISHED_ENGINE                                                                           \
-    {                                                                                              \
-        .step_us = 4300, .max_running = 80, .max_batched_tokens = 374, .memory_tokens = 1200000,   \
-        .cache_tokens = 1200000                                                                    \
-    }
+    {.step_us = 4300,                                                                              \
+     .max_running = 80,                                                                            \
+     .max_batched_tokens = 374,                                                                    \
+     .memory_tokens = 1200000,                                                                     \
+     .cache_tokens = 1200000}
 
 static const struct load loads[] = {
     {.name = "published",

@@ -17,8 +17,8 @@ struct message {
     struct figures figures;
 };
 
-_Static_assert(sizeof(struct message) <= PIPE_BUF,
-               "the messages of several jobs must not be interleaved");
+static_assert(sizeof(struct message) <= PIPE_BUF,
+              "the messages of several jobs must not be interleaved");
 
 struct work {
     const struct ranking_plan *plan;
@@ -28,7 +28,7 @@ struct work {
     struct ranking_row *rows; /* owned; a row is zero until its last run has ended */
 };
 
-static GV_NORETURN void run_job(const struct work *work, uint32_t job, int into)
+[[noreturn]] static void run_job(const struct work *work, uint32_t job, int into)
 {
     const struct ranking_plan *plan = work->plan;
     for (uint32_t load = job; load < plan->load_count; load += plan->jobs) {

@@ -10,8 +10,8 @@
 
 #define CATCH_UP_SWEEPS 20
 #define NOTICE_US       1000 /* a request that a notice wakes looks again within this time */
-#define BEHIND_MS       400 /* between the looks of a request that is not the first, as in the proxy */
-#define BEHIND_LOOKS    20 /* of the first request for one of the others, under --look-ms */
+#define BEHIND_MS    400 /* between the looks of a request that is not the first, as in the proxy */
+#define BEHIND_LOOKS 20  /* of the first request for one of the others, under --look-ms */
 
 static uint64_t now_ms_of(const struct grapevine *grapevine)
 {

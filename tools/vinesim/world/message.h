@@ -9,8 +9,6 @@
 
 #include "grapevine/base/slice.h"
 
-#include <stdbool.h>
-
 #define MESSAGE_SIZES 40 /* size classes of 64 bytes; larger messages come from the heap */
 
 struct world_message {

@@ -7,7 +7,6 @@
 #ifndef VINESIM_QUEUE_H
 #define VINESIM_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -42,12 +42,12 @@ uint32_t record_lifetime_ms(const struct record_kind *kind)
 
 /* ---- keys ---- */
 
-_Static_assert(RECORD_KEYS <= 10, "the number of a key is one digit");
+static_assert(RECORD_KEYS <= 10, "the number of a key is one digit");
 
 struct gv_slice record_key(const struct record_kind *kind, uint32_t number)
 {
     struct gv_slice url = gv_slice_text(world_worker_url(number));
-    return url.len <= kind->key_max ? url : gv_slice_of(&"0123456789"[number], kind -> key_max > 0);
+    return url.len <= kind->key_max ? url : gv_slice_of(&"0123456789"[number], kind->key_max > 0);
 }
 
 uint32_t record_key_number(struct gv_slice key)

@@ -16,7 +16,6 @@
 #include "grapevine/base/slice.h"
 #include "grapevine/routing/attribution/provenance.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limit of monitoring: Finished turns of one session that a node keeps. Beyond: The oldest is

@@ -4,7 +4,6 @@
 
 #include "grapevine/base/marks.h"
 #include "grapevine/routing/sessions/outline.h"
-#include <stdbool.h>
 
 /* X(NAME, "name in logs"). Those named CHANGED are in the order of enum gv_section. */
 #define GV_PREFILL_CAUSE_LIST(X)                                                                   \

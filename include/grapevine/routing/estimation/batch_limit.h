@@ -24,7 +24,6 @@
 #define GV_ROUTING_BATCH_LIMIT_H
 
 #include "grapevine/routing/estimation/source.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 struct gv_load_table;

@@ -8,7 +8,6 @@
 #ifndef GV_ROUTING_CACHE_TIERS_H
 #define GV_ROUTING_CACHE_TIERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum gv_tier {

@@ -12,7 +12,6 @@
 #ifndef GV_ROUTING_RESIDENCY_H
 #define GV_ROUTING_RESIDENCY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limit of models: Adapters or models of one worker whose use a node remembers. Beyond: The least

@@ -8,7 +8,6 @@
 #ifndef GV_ROUTING_SERVICE_TIME_H
 #define GV_ROUTING_SERVICE_TIME_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Running sums over responses. The wire format depends on this order. */

@@ -24,7 +24,6 @@
 #define GV_ROUTING_BREAKER_H
 
 #include "grapevine/base/err.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 enum gv_breaker_state {

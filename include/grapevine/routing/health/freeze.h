@@ -19,7 +19,6 @@
 #ifndef GV_ROUTING_FREEZE_H
 #define GV_ROUTING_FREEZE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_FREEZE_POLLS 4u /* within the limit */

@@ -13,7 +13,6 @@
 #ifndef GV_ROUTING_OUTLIER_H
 #define GV_ROUTING_OUTLIER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct gv_load_table;

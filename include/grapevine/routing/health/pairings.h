@@ -18,7 +18,6 @@
 #ifndef GV_ROUTING_PAIRINGS_H
 #define GV_ROUTING_PAIRINGS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limit of routing: Failed KV transfers between two groups of prefill and decode engines, without a

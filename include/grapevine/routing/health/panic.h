@@ -14,7 +14,6 @@
 #define GV_ROUTING_PANIC_H
 
 #include "grapevine/base/err.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Panic mode ends after this time without a request that needed it. */

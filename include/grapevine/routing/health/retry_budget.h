@@ -16,7 +16,6 @@
 #ifndef GV_ROUTING_RETRY_BUDGET_H
 #define GV_ROUTING_RETRY_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct gv_retry_budget_limits {

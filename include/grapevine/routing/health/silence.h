@@ -18,7 +18,6 @@
 #ifndef GV_ROUTING_SILENCE_H
 #define GV_ROUTING_SILENCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define GV_SILENCE_QUESTIONS 2u

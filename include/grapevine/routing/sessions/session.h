@@ -8,7 +8,6 @@
 #ifndef GV_ROUTING_SESSION_H
 #define GV_ROUTING_SESSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limit of models: Providers' models of one rule whose rejections a session tells apart. Beyond: A

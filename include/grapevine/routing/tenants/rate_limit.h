@@ -21,7 +21,6 @@
 #define GV_ROUTING_RATE_LIMIT_H
 
 #include "grapevine/base/err.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limit of tenants, in bytes with NUL: The name of a tenant, of letters, digits, `.`, `_` and `-`.

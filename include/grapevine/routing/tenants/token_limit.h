@@ -25,7 +25,6 @@
 #define GV_ROUTING_TOKEN_LIMIT_H
 
 #include "grapevine/base/err.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limit of tenants: Accounts of a node: one for each limit of a tenant that was used in the last

@@ -22,7 +22,6 @@
 #include "grapevine/base/err.h"
 #include "grapevine/routing/estimation/cache_tiers.h"
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,8 +13,8 @@
 #include "proxy/read/limits/tenant_limits.h"
 #include "proxy/retry/exclusion.h"
 
-_Static_assert(2 * GV_QUEUEING_RETRY_AFTER_MAX_S * 1000 <= GV_QUEUE_PLACE_MS,
-               "a client that obeys Retry-After and adds its own pause still finds its place");
+static_assert(2 * GV_QUEUEING_RETRY_AFTER_MAX_S * 1000 <= GV_QUEUE_PLACE_MS,
+              "a client that obeys Retry-After and adds its own pause still finds its place");
 
 /* ---- the tenant of a request, and the service that is charged to it ---- */
 

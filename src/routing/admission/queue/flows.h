@@ -14,7 +14,7 @@
 #define SERVICE_UNIT 1000.0              /* the service of one token at weight 1 */
 #define SERVICE_MAX  (UINT64_C(1) << 46) /* per flow and node, so that no sum overflows */
 
-_Static_assert(GV_PRIORITY_COUNT == CLASS_MASK + 1, "every id has a class");
+static_assert(GV_PRIORITY_COUNT == CLASS_MASK + 1, "every id has a class");
 
 struct gv_fair_queue;
 

@@ -62,6 +62,9 @@ def _write_sources(version: str, commit: str, folder: Path) -> None:
             raise BenchmarkError(f"the history lacks {version}; git fetch --unshallow brings it\n{error}") from error
         output_of("tar", "-xf", archive.name, "-C", scratch)
         lay_world_over(Path(), Path(scratch))
+        # The working tree's files are C23, and releases up to 0.6.0 were built as C11.
+        lists = Path(scratch, "CMakeLists.txt")
+        lists.write_text(lists.read_text().replace("CMAKE_C_STANDARD 11", "CMAKE_C_STANDARD 23"))
         if (patch := Path(__file__).resolve().with_name(f"{version}.patch")).exists():
             # Inside another repository, git would skip the patch without a word.
             output_of("env", f"GIT_CEILING_DIRECTORIES={Path(scratch).parent}", "git", "-C", scratch, "apply", patch)
