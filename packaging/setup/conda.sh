@@ -56,6 +56,7 @@ conda_install_toolchain() {
 wrap_compiler() {
     local prefix=${1%/bin/*}
     sed -i "s|-rpath $prefix/lib||g" "$prefix"/lib/gcc/*/*/specs
+    rm -f "$prefix"/lib/gcc/*/*/conda.specs # It adds the cache's folders to every search path.
     echo '#!/usr/bin/env bash'
     printf '[[ $* != *-fsanitize=* ]] || set -- "$@" -Wl,-rpath,%q\n' "$prefix/lib"
     printf 'exec %q --sysroot=/ "$@"\n' "$1"

@@ -94,9 +94,9 @@ class Setup(unittest.TestCase):
         self.script("cc", "echo cc 12.2.0")
         self.apt({"gcc": "4:12.2.0-3", "libnew": "9"})
         self.write("specs", "-pie -rpath PREFIX/lib -z now\n")
-        self.write("compiler", '#!/bin/bash\necho 16.2.0 "$@" $(cat ${0%/bin/*}/lib/gcc/*/*/specs)\n')
+        self.write("compiler", '#!/bin/bash\necho 16.2.0 "$@" $(cat ${0%/bin/*}/lib/gcc/*/*/*specs)\n')
         install = 'mkdir -p $7/{bin,lib/gcc/a/b}; cp compiler $7/bin/cc; sed "s|PREFIX|$7|" specs >$7/lib/gcc/a/b/specs'
-        self.script("conda", f'echo conda "${{@:8}}" >>calls; {install}')
+        self.script("conda", f'echo conda "${{@:8}}" >>calls; {install}; echo -L$7/lib >$7/lib/gcc/a/b/conda.specs')
         self.assertIn("too old: gcc libnew\n", self.attempt("tools/setup --check", 1))
         self.assertRegex(self.attempt(), "recommends libnew\n-n true\nconda gxx=16\n")
         self.script("pkg-config", "echo 8.1")
