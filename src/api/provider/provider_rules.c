@@ -121,6 +121,9 @@ static const struct gv_provider_rule rules[] = {
     ERROR(400, NO_CREDIT, "type", "budget_exceeded", GITHUB "OWASP/OpenCRE/pull/1102"),
     /* Without a database, it answers any wrong key with this. */
     ERROR(400, REFUSED, "type", "no_db_connection", GITHUB "BerriAI/litellm/pull/20837"),
+    /* The key is good, but the request has a field that it forbids. */
+    ERROR(401, OTHER, "message", "Authentication Error, Rejected Request:",
+          GITHUB "BerriAI/litellm/blob/main/litellm/proxy/auth/auth_utils.py"),
 
     /* ---- vLLM, when it gets what a provider has written ---- */
     ERROR(400, ENCRYPTED, "message", "Encrypted content is not supported",

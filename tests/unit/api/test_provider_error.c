@@ -33,6 +33,9 @@ static void an_error_is_judged_by_status_and_body(void)
         {400, GV_PROVIDER_ERROR_TOO_LONG, "prompt is too long"},
         {400, GV_PROVIDER_ERROR_ENCRYPTED, BODY("message", "Encrypted content is not supported.")},
         {403, GV_PROVIDER_ERROR_OTHER, BODY("message", "Your input was flagged")},
+        {401, GV_PROVIDER_ERROR_REFUSED, BODY("message", "Authentication Error, Invalid token")},
+        {401, GV_PROVIDER_ERROR_OTHER,
+         BODY("message", "Authentication Error, Rejected Request: use_ssl is not allowed in")},
         /* These quote the client, who must not be able to cause a pause. */
         {400, GV_PROVIDER_ERROR_OTHER, BODY("message", "Unknown: insufficient_quota")},
         {400, GV_PROVIDER_ERROR_OTHER, BODY("message", "API key not valid: Extra inputs are not")},
