@@ -32,7 +32,8 @@ def is_turn(exchange: Exchange, path: str) -> bool:
         return False
     if "content-encoding" in exchange.headers:
         return True
-    return bool(exchange.json().get("tools")) and task.LAST_WORDS.encode() not in exchange.body
+    # A turn offers tools to read and to write. Qwen Code's request for memories has only one, for its result.
+    return len(exchange.json().get("tools") or []) > 1 and task.LAST_WORDS.encode() not in exchange.body
 
 
 def end_silence(cluster: Cluster, has_ended: Callable[[], bool]) -> None:
