@@ -79,7 +79,8 @@ test('the search finds the page for a question, former addresses lead on, and th
 
 test('the build fails on broken links, on a page that GitHub renders differently, and on a picture from another host', async () => {
   const root = makeFolder();
-  for (const part of ['tools/site', 'tools/mkdocs', 'tests/e2e/python-packages']) cpSync(`${ROOT}/${part}`, `${root}/${part}`, { recursive: true });
+  const setup = ['.python-version', 'tools/setup', 'tools/environment.sh', 'packaging/setup', 'tests/e2e/python-packages'];
+  for (const part of ['tools/site', 'tools/mkdocs', ...setup]) cpSync(`${ROOT}/${part}`, `${root}/${part}`, { recursive: true });
   const settings = readFileSync(`${ROOT}/mkdocs.yml`, 'utf8').replace(/^watch:.*/m, '')
     .replace(/^ {2}- redirects:\n( {4}.*\n)+/m, '').replace(/^nav:.*/ms, 'nav: [README.md]');
   mkdirSync(`${root}/docs`);

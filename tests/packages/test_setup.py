@@ -114,7 +114,9 @@ class Setup(unittest.TestCase):
         for version, is_replaced in (("3.11.2", True), ("3.14.0", False), ("3.15.1", True)):
             self.script("python3", f"echo {version}")
             self.assertEqual(self.attempt("rm -rf build .cache; tools/setup"), "")
-            self.assertEqual("conda python=3.14 pip\n" in self.attempt("tools/setup --real"), is_replaced)
+            for mode in ("--real", "--python"):
+                calls = self.attempt(f"rm -rf build .cache; tools/setup {mode}")
+                self.assertEqual("conda python=3.14 pip\n" in calls, is_replaced)
 
     def test_a_failure_says_why_and_activates_nothing(self) -> None:
         self.script("conda", "mkdir $7; echo no network; exit 1")

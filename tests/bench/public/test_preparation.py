@@ -43,7 +43,7 @@ class Setup(unittest.TestCase):
             program.chmod(0o755)
         self.enterContext(mock.patch.multiple(load_tool_setup, HOME=home, CONDA_CREATE=conda))
         self.enterContext(contextlib.redirect_stderr(io.StringIO()))
-        with self.assertRaisesRegex(BenchmarkError, "needs Python >=3.12,<3.14. Put one on the PATH"):
+        with self.assertRaisesRegex(BenchmarkError, r"needs Python ==3\.13\.\*\. Put one on the PATH"):
             load_tool_setup.install(load_tool_setup.INFERENCE_PERF)
         conda.write_text('#!/bin/sh\nmkdir -p "$1/bin/python" && rm "$0"')  # The second tool reuses it.
         for package in (load_tool_setup.INFERENCE_PERF, load_tool_setup.AIPERF):
