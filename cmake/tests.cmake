@@ -142,6 +142,8 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES x86_64)
   target_link_options(gv_test_clock PRIVATE -Wl,--version-script=${tests_root}/integration/clock.map)
 endif()
 target_link_libraries(test_integration PRIVATE gv_test_clock)
+# The toolchain from conda-forge turns this on, which would leave the clock's folder out of the search path.
+set_target_properties(test_integration PROPERTIES BUILD_WITH_INSTALL_RPATH OFF)
 target_link_options(test_integration PRIVATE -Wl,--wrap=gv_registry_version) # for the suite registry_churn
 target_link_libraries(test_integration PRIVATE util) # has forkpty() before glibc 2.34
 if(TARGET manual) # for the suite `install`
