@@ -160,7 +160,7 @@ static void request_that_the_engine_rejects_does_not_count_even_after_status_200
     close_queue();
     int fd = ENQUEUE(.user = 1, .is_stream = true, .headers = HASTY);
     char byte = 0;
-    CU_ASSERT_EQUAL(recv(fd, &byte, 1, MSG_PEEK), 1);
+    CU_ASSERT_EQUAL(gv_talk_recv(fd, &byte, 1, MSG_PEEK), 1);
     open_queue();
     CU_ASSERT_EQUAL(gv_talk_finish(fd).status, 200);
     CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = 1, .headers = HASTY)).status, 400);

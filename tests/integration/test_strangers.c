@@ -273,7 +273,7 @@ static bool shake_hands(struct member *member)
     struct gv_session_event event = {.type = GV_SESSION_NONE};
     while (event.type != GV_SESSION_ESTABLISHED) {
         uint8_t bytes[4096];
-        ssize_t got = recv(member->fd, bytes, sizeof bytes, 0);
+        ssize_t got = gv_talk_recv(member->fd, bytes, sizeof bytes, 0);
         if (got <= 0) {
             return false;
         }

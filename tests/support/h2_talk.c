@@ -217,7 +217,7 @@ static void exchange(struct gv_h2_talk *talk)
     if (poll(&ready, 1, POLL_MS) <= 0) {
         return;
     }
-    len = recv(talk->fd, in, sizeof in, 0);
+    len = gv_talk_recv(talk->fd, in, sizeof in, 0);
     talk->is_over = len <= 0;
     if (len > 0) {
         GV_ASSERT_THAT(nghttp2_session_mem_recv(talk->session, in, (size_t)len), >=, 0);

@@ -30,9 +30,11 @@ int gv_talk_connect(uint16_t port)
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    if (connect(fd, (const struct sockaddr *)&addr, sizeof addr) != 0) {
-        close(fd);
-        return -1;
+    while (connect(fd, (const struct sockaddr *)&addr, sizeof addr) != 0 && errno != EISCONN) {
+        if (errno != EINTR) { /* See gv_talk_recv(). */
+            close(fd);
+            return -1;
+        }
     }
     return fd;
 }
@@ -63,6 +65,9 @@ bool gv_talk_send(int fd, const void *bytes, size_t len)
     const char *at = bytes;
     while (len > 0) {
         ssize_t sent = send(fd, at, len, MSG_NOSIGNAL);
+        if (sent < 0 && errno == EINTR) {
+            continue;
+        }
         if (sent <= 0) {
             return false;
         }
