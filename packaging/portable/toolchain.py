@@ -16,7 +16,7 @@ from pathlib import Path
 from portable.debian import CACHE
 
 CONDA_CREATE = Path(__file__).resolve().parents[1] / "setup/conda-create"
-GCC = {"x86_64": "16.2.0", "aarch64": "15.2.0"}  # No later cross compiler for arm64 could be tried.
+GCC = {"x86_64": "16.2.0", "aarch64": "15.2.0"}  # GCC 16 is untested for arm64.
 GLIBC = "2.28"
 COMPILERS = {
     "x86_64": "gxx_impl_linux-64={gcc} sysroot_linux-64={glibc} binutils_impl_linux-64=2.46.1",
