@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 4.4)
-project(grapevine VERSION 0.6.0 LANGUAGES C CXX)
+project(grapevine VERSION 0.7.0 LANGUAGES C CXX)
 
 # One static library per folder of src/. Each links only the folders below it, so that an upward
 # call does not link. The table in docs/internals/design.md and this file say the same thing.
