@@ -21,7 +21,7 @@ from lib.run import OTHER_CORE, in_turns
 from lib.table import Table
 
 DRIVER = Driver(__doc__, *PROGRAMS, "replay")
-RIVALS = {router.package: router for router in ROUTERS}
+RIVALS = {router.package.name: router for router in ROUTERS}
 ALL = ("grapevine", *RIVALS, "HAProxy")
 # A chat service, at a quarter of its prompts' length and 25 times its speed. The caches hold all of it, so a miss is
 # the router's. The speed counts against a mesh that takes seconds.
@@ -41,7 +41,8 @@ def prepare(routers: tuple[str, ...]) -> Table:
 
 def report(table: Table) -> None:
     table.print("smg", "HAProxy")
-    print("\n" + "; ".join((*(f"{name} {router.version}" for name, router in RIVALS.items()), haproxy_version())))
+    versions = [f"{name} {router.package.version}" for name, router in RIVALS.items()]
+    print("\n" + "; ".join((*versions, haproxy_version())))
 
 
 def start(name: str, setup: Setup, *flags: str) -> Proxy:

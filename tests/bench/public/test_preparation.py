@@ -12,7 +12,8 @@ from unittest import mock
 
 from launcher import progress
 from launcher.process import wait_for
-from lib import load_tool_setup
+from lib import load_tool_setup, routers
+from lib.load.fleets import dynamo
 from lib.run import BenchmarkError
 
 
@@ -43,12 +44,25 @@ class Setup(unittest.TestCase):
             program.chmod(0o755)
         self.enterContext(mock.patch.multiple(load_tool_setup, HOME=home, CONDA_CREATE=conda))
         self.enterContext(contextlib.redirect_stderr(io.StringIO()))
-        with self.assertRaisesRegex(BenchmarkError, r"needs Python ==3\.13\.\*\. Put one on the PATH"):
+        with self.assertRaisesRegex(BenchmarkError, r"needs Python 3\.13\. Put one on the PATH"):
             load_tool_setup.install(load_tool_setup.INFERENCE_PERF)
         conda.write_text('#!/bin/sh\nmkdir -p "$1/bin/python" && rm "$0"')  # The second tool reuses it.
         for package in (load_tool_setup.INFERENCE_PERF, load_tool_setup.AIPERF):
             load_tool_setup.install(package)
             self.assertTrue(package.is_installed())
+
+    def test_no_rival_gets_the_python_that_runs_the_benchmark(self) -> None:
+        home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        uv, asked = home / "uv/bin/uv", home / "asked"
+        uv.parent.mkdir(parents=True)
+        uv.write_text(f'#!/bin/sh\n[ "$3" = pip ] || {{ echo "$8" >>{asked} && mkdir "$6"; }}')
+        uv.chmod(0o755)
+        self.enterContext(mock.patch.object(load_tool_setup, "HOME", home))
+        self.enterContext(mock.patch.object(dynamo, "CACHE", home))
+        self.enterContext(contextlib.redirect_stderr(io.StringIO()))
+        programs = [routers.install(router)[0] for router in routers.ROUTERS] + [dynamo.install()]
+        self.assertEqual(asked.read_text().split(), ["3.13"] * len(programs))
+        self.assertTrue(all(Path(program).is_relative_to(home) for program in programs))
 
     def test_asking_for_help_installs_no_engine(self) -> None:
         cache = Path(self.enterContext(tempfile.TemporaryDirectory())) / "engines"

@@ -1,4 +1,4 @@
-"""Installs the load tools from PyPI, each into a virtual environment of its own, and downloads tokenizers."""
+"""Installs load tools and rivals from PyPI, each into a virtual environment of its own, and downloads tokenizers."""
 
 import importlib.util
 import json
@@ -16,7 +16,8 @@ from .run import BenchmarkError, output_of
 HOME = Path.home() / ".cache/grapevine/load-tools"
 UV = "uv==0.14.1"
 CONDA_CREATE = Path(__file__).resolve().parents[3] / "packaging/setup/conda-create"
-CONDA_PYTHON = "python=3.13"  # Every tool runs on it.
+# Every tool and rival has wheels for this version. Most have none for the newest, which may be running this script.
+PYTHON = "3.13"
 TOKENIZER_TOKENS_MAX = 2**30
 TOKENIZER_FILES = ("config.json", "*token*.json", "*token*.model", "vocab.*", "merges.txt", "chat_template.*")
 
@@ -25,7 +26,6 @@ TOKENIZER_FILES = ("config.json", "*token*.json", "*token*.model", "vocab.*", "m
 class Package:
     name: str
     version: str
-    python: str  # the versions that it runs on
     size: str  # on disk
     needs: str = ""  # If set, these are installed in place of the package's own dependencies.
 
@@ -38,13 +38,12 @@ class Package:
         return done.exists() and done.read_text() == repr(self)
 
 
-INFERENCE_PERF = Package("inference-perf", "0.7.0", "==3.13.*", "0.8 GB")
-AIPERF = Package("aiperf", "0.13.0", "==3.13.*", "0.9 GB")
+INFERENCE_PERF = Package("inference-perf", "0.7.0", "0.8 GB")
+AIPERF = Package("aiperf", "0.13.0", "0.9 GB")
 # SGLang's own dependencies would bring kernels for GPUs. These are what its benchmark imports.
 SGLANG = Package(
     "sglang",
     "1.0.1",
-    "==3.13.*",
     "5 GB, most of it PyTorch",
     "torch==2.13.0 torchvision==0.28.0 transformers==5.19.0 aiohttp datasets ipython meteorjson msgspec pillow psutil "
     "pybase64 pydantic pyzmq requests",
@@ -76,20 +75,20 @@ def _uv(*arguments: object) -> None:
     output_of("env", f"PATH={os.pathsep.join(folders)}", uv, "--quiet", "--system-certs", *arguments)
 
 
-def _create_environment(package: Package) -> None:
+def _create_environment(home: Path) -> None:
     """Hosts near GPUs often reach only package mirrors, from which uv cannot download a Python."""
-    create = ("venv", "--clear", "--no-project", package.home, "--python")
+    create = ("venv", "--clear", "--no-project", home, "--python")
     try:
-        _uv(*create, package.python)
+        _uv(*create, PYTHON)
     except BenchmarkError as error:
         prefix = HOME / "python"
         if not (prefix / "installed.txt").exists():
-            print(f"uv found no Python {package.python}, so one from conda-forge goes into {prefix}", file=sys.stderr)
+            print(f"uv found no Python {PYTHON}, so one from conda-forge goes into {prefix}", file=sys.stderr)
             HOME.mkdir(parents=True, exist_ok=True)
             shutil.rmtree(prefix, ignore_errors=True)
-            if subprocess.run([CONDA_CREATE, prefix, CONDA_PYTHON], check=False).returncode != 0:
+            if subprocess.run([CONDA_CREATE, prefix, f"python={PYTHON}"], check=False).returncode != 0:
                 raise BenchmarkError(
-                    f"{error}\n{package.name} needs Python {package.python}. Put one on the PATH, and try again."
+                    f"{error}\n{home.name} needs Python {PYTHON}. Put one on the PATH, and try again."
                 ) from error
             (prefix / "installed.txt").touch()
         _uv(*create, prefix / "bin/python")
@@ -101,13 +100,20 @@ def install(package: Package) -> Path:
     if not package.is_installed():
         print(f"{package.name} {package.version} goes into {package.home} ({package.size})", file=sys.stderr)
         with progress(f"installing {package.name}"):
-            _create_environment(package)
+            _create_environment(package.home)
             pip = ("pip", "install", "--compile-bytecode", "--python", python)
             if package.needs:
                 _uv(*pip, *package.needs.split())
             _uv(*pip, *(["--no-deps"] if package.needs else []), f"{package.name}=={package.version}")
         (package.home / "installed.txt").write_text(repr(package))
     return python
+
+
+def install_pinned(home: Path, requirements: Path) -> None:
+    """Replace `home` by an environment with exactly the packages of that file."""
+    _create_environment(home)
+    only_these = ("--only-binary", ":all:", "--no-deps", "--requirements", requirements)
+    _uv("pip", "install", "--compile-bytecode", "--python", home / "bin/python", *only_these)
 
 
 def tokenizer(name: str, python: Path) -> Path:

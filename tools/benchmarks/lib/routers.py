@@ -4,34 +4,27 @@ import os
 import subprocess
 import sys
 from dataclasses import dataclass
-from pathlib import Path
 
-CACHE = Path.home() / ".cache/grapevine/routers"
+from . import load_tool_setup
+from .load_tool_setup import Package
 
 
 @dataclass(frozen=True)
 class Router:
-    package: str
-    version: str
+    package: Package
     command: tuple[str, ...]
 
 
-ROUTERS = (
-    Router("smg", "1.13.0", ("smg", "launch")),
-    Router("sglang-router", "0.3.2", ("sglang-router", "launch")),
-    Router("vllm-router", "0.1.17", ("vllm-router",)),
-)
+SMG = Router(Package("smg", "1.13.0", "0.2 GB"), ("smg", "launch"))
+SGLANG_ROUTER = Router(Package("sglang-router", "0.3.2", "0.2 GB"), ("sglang-router", "launch"))
+VLLM_ROUTER = Router(Package("vllm-router", "0.1.17", "0.1 GB"), ("vllm-router",))
+ROUTERS = (SMG, SGLANG_ROUTER, VLLM_ROUTER)
 
 
-def install(router: Router, cache: Path = CACHE) -> list[str]:
+def install(router: Router) -> list[str]:
     """Install a router unless it is there. Returns its command."""
-    home = cache / f"{router.package}-{router.version}"
-    if not (home / "bin" / router.command[0]).exists():
-        print(f"installing {router.package} {router.version} into {home}", file=sys.stderr)
-        subprocess.run([sys.executable, "-m", "venv", home], check=True)
-        wanted = f"{router.package}=={router.version}"
-        subprocess.run([home / "bin/pip", "install", "--quiet", wanted], check=True)
-    return [str(home / "bin" / router.command[0]), *router.command[1:]]
+    python = load_tool_setup.install(router.package)
+    return [str(python.with_name(router.command[0])), *router.command[1:]]
 
 
 def isolate() -> None:

@@ -18,7 +18,7 @@ from launcher.loopback import fetch, free_port, responds, url_of
 from launcher.process import Processes, Program
 
 from .. import load_tool_setup
-from ..routers import ROUTERS
+from ..routers import SMG, VLLM_ROUTER
 from ..routers import install as install_router
 from ..run import BenchmarkError
 from .fleets import dynamo
@@ -42,8 +42,6 @@ RELEASES = Path("build/releases")
 OPERATOR_KEY = "key-of-the-benchmark"  # to read the views, which need a key where tenants have one
 
 TUNED = "tuned"  # stands for the flags that win a rival's search
-SMG = load_tool_setup.Package("smg", ROUTERS[0].version, ">=3.11,<3.14", "0.2 GB")
-VLLM_ROUTER = next(each for each in ROUTERS if each.package == "vllm-router")
 SMG_MESH_HOST, SMG_MESH_DELAY_S = "127.0.0.2", 0.025  # see slow_link.py
 # With these flags, the clients name their sessions.
 SMG_BY_SESSION = "--policy manual --assignment-mode min_group"
@@ -163,7 +161,7 @@ def _has_workers(port: int, *counts: int) -> bool:
 def start_smg(start: Start) -> Routers:
     """Its HTTP path matches text, so it needs no tokenizer."""
     group, engines, count, tuning = start.group, start.engines, start.contender.routers, start.contender.tuning
-    server = start.site.server(load_tool_setup.install(SMG), ["smg.cli", "smg.launch_router"], {})
+    server = start.site.server(load_tool_setup.install(SMG.package), ["smg.cli", "smg.launch_router"], {})
     ports, mesh_ports = ([free_port() for _ in range(count)] for _ in range(2))
     if count > 1:
         link = (Path(__file__).with_name("slow_link.py"), SMG_MESH_HOST, "127.0.0.1", SMG_MESH_DELAY_S, *mesh_ports)
@@ -282,7 +280,7 @@ OF_DYNAMO = ("dynamo", "thunderagent")  # They take no URLs, and start Dynamo's 
 def install(contender: Contender) -> None:
     source = contender.name.partition("@")[2]
     if contender.name == "smg":
-        load_tool_setup.install(SMG)
+        install_router(SMG)
     elif contender.name in ("vllm-router", PROGRAMS, ADMISSION):
         install_router(VLLM_ROUTER)
     elif contender.name in (TWO_TIER, NATIVE_THUNDERAGENT):

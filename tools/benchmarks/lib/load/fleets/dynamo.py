@@ -5,7 +5,6 @@ The processes of one point find each other by the files of one folder, and need 
 
 import json
 import shutil
-import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,6 +14,7 @@ from launcher.forked import ForkServer
 from launcher.loopback import free_port
 from launcher.process import Processes, Program
 
+from ... import load_tool_setup
 from ...run import ask
 from ..workloads.client import MODEL
 
@@ -42,9 +42,7 @@ def install() -> Path:
     home, installed = CACHE / "dynamo", CACHE / "installed-dynamo.txt"
     if not installed.exists() or installed.read_text() != PACKAGES.read_text():
         print(f"installing Dynamo {version()} into {home}", file=sys.stderr)
-        subprocess.run([sys.executable, "-m", "venv", "--clear", home], check=True)
-        only_these = ("--only-binary", ":all:", "--no-deps", "--requirement", str(PACKAGES))
-        subprocess.run([home / "bin/pip", "install", "--quiet", *only_these], check=True)
+        load_tool_setup.install_pinned(home, PACKAGES)
         shutil.copyfile(PACKAGES, installed)
     return home / "bin/python"
 
