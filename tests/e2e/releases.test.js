@@ -17,6 +17,7 @@ const RELEASES = [
   { version: '0.4.0', own: ['--forward-paths', 'known'], asIt: [] },
   { version: '0.5.0', own: ['--forward-paths', 'known'], asIt: [] },
   { version: '0.6.0', own: ['--forward-paths', 'known'], asIt: [] },
+  { version: '0.7.0', own: ['--forward-paths', 'known'], asIt: [] },
 ];
 
 // `least` guards against a way of asking that finds nothing. Some fields appear a while after the start, so `askToday`

@@ -163,6 +163,7 @@ const RELEASES = [
   { version: '0.4.0', savesWorkers: true, savesRules: true, wanted: 3000 },
   { version: '0.5.0', savesWorkers: true, savesRules: true, wanted: 3000 },
   { version: '0.6.0', savesWorkers: true, savesRules: true, wanted: 3000 },
+  { version: '0.7.0', savesWorkers: true, savesRules: true, wanted: 3000 },
 ];
 
 test('upgrades', { concurrency: 2 }, (all) =>

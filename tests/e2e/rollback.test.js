@@ -131,7 +131,7 @@ const shareEngineReport = async (t, poller, listener) => {
 };
 
 describe('old and new nodes', { concurrency: true }, () => {
-  for (const release of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0']) {
+  for (const release of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0']) {
     test(`lose nothing in an upgrade from ${release} and a rollback`, needsReleases(release), (t) => rollBothWays(t, release));
     test(`share the reports of engines with ${release}`, needsReleases(release), (t) =>
       Promise.all([shareEngineReport(t, release, TODAY), shareEngineReport(t, TODAY, release)]));
