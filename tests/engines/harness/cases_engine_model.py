@@ -108,6 +108,8 @@ def the_mock_has_the_same_hits(fleet: Fleet) -> str:
     block = stated(engine, "block_size")
     prompts = ["a" * (block + 50) + letter * 2 * block for letter in "bcd"]
     prompts += [prompts[-1] + "e" * more for more in (block, block + 100)]
+    # The engine takes requests in order, so after this one it counts no more hits of an earlier test.
+    hits_of(engine.port, list(b"z"))
     real = [hits_of(engine.port, list(prompt.encode())) for prompt in prompts]
     flags = f"--model {MODEL} --profile hybrid --block-tokens {block} --bytes-per-token 1 --speed 0"
     with Processes(fleet.setup.logs, fleet.setup.programs, own_sessions=True) as group:
