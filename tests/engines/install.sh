@@ -56,9 +56,10 @@ install_newest_vllm() {
     cp "$cache"/vllm/lib/*/site-packages/vllm/*.so "${package[0]}"
 }
 
-install_nixl() {
-    slowly "fetching the packages of $1" "$cache/vllm/bin/uv" pip install --quiet --python "$cache/vllm/bin/python" --target "$cache/nixl" \
-        --no-deps --requirements "$root/tests/engines/packages/nixl.txt"
+# A library for vLLM's Python, in a folder that only the engines that need it get on their path.
+install_beside_vllm() {
+    slowly "fetching the packages of $1" "$cache/vllm/bin/uv" pip install --quiet --python "$cache/vllm/bin/python" --target "$cache/$1" \
+        --no-deps --requirements "$root/tests/engines/packages/$1.txt"
 }
 
 install_sglang() {

@@ -235,10 +235,10 @@ def add_modules(engine: Engine, modules: Iterable[Path]) -> None:
 
 
 def vllm_store(setup: Setup, name: str, *options: str) -> Engine:
-    """It also keeps its KV cache in 1 GiB of Mooncake's store, which it borrows from SGLang."""
-    master = next(setup.cache.glob(f"{SGLANG_PACKAGES}/mooncake/mooncake_master"), None)
-    if master is None:
-        raise NotInstalledError("Mooncake is installed with SGLang: run tests/engines/run --install-only")
+    """It also keeps its KV cache in 1 GiB of Mooncake's store."""
+    master = setup.cache / "mooncake/mooncake/mooncake_master"
+    if not master.exists():
+        raise NotInstalledError("Mooncake is not installed: run tests/engines/run --install-only")
     port = free_port()
     store = {
         "master_server_address": f"127.0.0.1:{port}",
@@ -252,7 +252,7 @@ def vllm_store(setup: Setup, name: str, *options: str) -> Engine:
     connector = {"kv_connector": "MooncakeStoreConnector", "kv_connector_module_path": "cpu_store"}
     own = ("--kv-transfer-config", json.dumps(connector | {"kv_role": "kv_both"}))
     engine = vllm(setup, name, *own, *options, environment={"MOONCAKE_CONFIG_PATH": str(config), "MC_FORCE_TCP": "1"})
-    add_modules(engine, [VLLM_ON_CPU / "cpu_store.py", *setup.cache.glob(f"{SGLANG_PACKAGES}/mooncake*")])
+    add_modules(engine, [VLLM_ON_CPU / "cpu_store.py", *setup.cache.glob("mooncake/mooncake*")])
     addresses = f"--rpc_address 127.0.0.1 --rpc_port {port} --metrics_host 127.0.0.1 --metrics_port {free_port()}"
     engine.sidecar = Program("mooncake", [str(master), *addresses.split()], setup.logs / f"{name}-master.log", {})
     return engine
