@@ -14,6 +14,7 @@ import signal
 import sys
 import tempfile
 import time
+import traceback
 from collections.abc import Callable
 from pathlib import Path
 
@@ -81,8 +82,8 @@ def run(make_fleet: Callable[[Setup], Fleet], groups: list[list[Case]], setup: S
     except NotInstalledError as error:
         for case in itertools.chain(*groups):
             report.skip(case.name, str(error))
-    except NotReadyError as error:
-        print(error)
+    except Exception as error:  # the other fleets go on, whatever has stopped this one
+        print(error if isinstance(error, NotReadyError) else traceback.format_exc())
         for case in itertools.chain(*groups):
             report.say(case.name, "its fleet did not start", "", 0)
     return kinds
