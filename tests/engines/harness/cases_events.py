@@ -20,10 +20,10 @@ BLOCK_TOKENS = 32
 CONVERSATIONS = 64  # of about 500 tokens: four times the cache
 WARM, JUDGED = 60, 240  # requests that fill the cache, and those that count
 # Routers count time in seconds and keep every entry for ten. Faster, this tiny cache would forget within that time.
-REQUEST_S = 1.0
-# Routers ask for events once a second. At the same pace, it would be chance whether they know what the previous request
-# has evicted, which is an 18th of this cache.
-REQUEST_WITH_EVENTS_S = 2.0
+PAUSE_S = 1.0  # after each response
+# Routers ask for events once a second. After a pause that short, it would be chance whether they know what the previous
+# request has evicted, which is an 18th of this cache.
+PAUSE_WITH_EVENTS_S = 1.5
 # The engine chooses its ports, and routers ask it for them.
 EVENTS = {"enable_kv_cache_events": True, "publisher": "zmq", "endpoint": "tcp://*:0", "replay_endpoint": "tcp://*:0"}
 
@@ -75,23 +75,22 @@ class Talk:
         return messages
 
 
-def run(fleet: Fleet, talk: Talk, count: int, request_s: float) -> None:
+def run(fleet: Fleet, talk: Talk, count: int, pause_s: float) -> None:
     for number in range(count):
-        began = time.monotonic()
         messages = talk.next()
         router = fleet.routers[number % len(fleet.routers)]
         answer = client.ask(router.port, "/v1/chat/completions", chat(messages, 8))
         expect(answer.status == 200, f"status {answer.status}: {answer.body[:300]!r}")
         messages.append({"role": "assistant", "content": answer.text()})
-        time.sleep(max(0.0, began + request_s - time.monotonic()))
+        time.sleep(pause_s)
 
 
-def compare(fleet: Fleet, request_s: float, tolerance: float, off_share: float = 1) -> str:
+def compare(fleet: Fleet, pause_s: float, tolerance: float, off_share: float = 1) -> str:
     """Compare what routers predict with what the engine reports, once its cache is full."""
     talk = Talk(seed=1)
-    run(fleet, talk, WARM, request_s)
+    run(fleet, talk, WARM, pause_s)
     log_bytes = [len(router.program.text()) for router in fleet.routers]
-    run(fleet, talk, JUDGED, request_s)
+    run(fleet, talk, JUDGED, pause_s)
     sums = Sums()
     for router, begin in zip(fleet.routers, log_bytes, strict=True):
         for found in re.finditer(r"predicted_tokens=(\d+) cached_tokens=(\d+)", router.program.text()[begin:]):
@@ -110,7 +109,7 @@ def source_of(fleet: Fleet) -> set[str]:
 
 def events_tell_what_is_cached(fleet: Fleet, tolerance: float = 0.03, off_share: float = 1) -> str:
     """The cache holds a quarter of what conversations and single prompts need."""
-    said = compare(fleet, REQUEST_WITH_EVENTS_S, tolerance, off_share)
+    said = compare(fleet, PAUSE_WITH_EVENTS_S, tolerance, off_share)
     expect(source_of(fleet) == {"events"}, f"{said}; known by {source_of(fleet)}")
     return said
 
@@ -119,7 +118,7 @@ def answers_tell_what_is_cached(fleet: Fleet, tolerance: float = 0.10, off_share
     """The same without events: routers learn from the cached tokens that the engine reports."""
     fleet.options = lambda engines: ["--worker-urls", engines[0].url, "--kv-events", "off"]
     fleet.start_routers()
-    return compare(fleet, REQUEST_S, tolerance, off_share)
+    return compare(fleet, PAUSE_S, tolerance, off_share)
 
 
 def other_version(programs: Path) -> Case:
@@ -128,7 +127,7 @@ def other_version(programs: Path) -> Case:
         fleet.setup = replace(fleet.setup, programs=programs)
         fleet.options = lambda engines: ["--worker-urls", engines[0].url]
         fleet.start_routers()
-        return compare(fleet, REQUEST_WITH_EVENTS_S, float("inf"))
+        return compare(fleet, PAUSE_WITH_EVENTS_S, float("inf"))
 
     return Case("vllm_another_version_predicts_what_is_cached", check)
 
