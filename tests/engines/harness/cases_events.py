@@ -19,11 +19,9 @@ from harness.fleet import Fleet
 BLOCK_TOKENS = 32
 CONVERSATIONS = 64  # of about 500 tokens: four times the cache
 WARM, JUDGED = 60, 240  # requests that fill the cache, and those that count
-# Routers count time in seconds and keep every entry for ten. Faster, this tiny cache would forget within that time.
-PAUSE_S = 1.0  # after each response
-# Routers ask for events once a second. After a pause that short, it would be chance whether they know what the previous
+# Routers ask for events once a second. After a shorter pause, it would be chance whether they know what the previous
 # request has evicted, which is an 18th of this cache.
-PAUSE_WITH_EVENTS_S = 1.5
+HEAR_EVENTS_S = 1.5
 # The engine chooses its ports, and routers ask it for them.
 EVENTS = {"enable_kv_cache_events": True, "publisher": "zmq", "endpoint": "tcp://*:0", "replay_endpoint": "tcp://*:0"}
 
@@ -77,6 +75,9 @@ class Talk:
 
 def run(fleet: Fleet, talk: Talk, count: int, pause_s: float) -> None:
     for number in range(count):
+        # Routers count time in whole seconds, so a request that lies in two would outlive its eviction by one. They
+        # also keep every entry for ten. At more than one request a second, this tiny cache would forget within those.
+        time.sleep(-time.time() % 1)
         messages = talk.next()
         router = fleet.routers[number % len(fleet.routers)]
         answer = client.ask(router.port, "/v1/chat/completions", chat(messages, 8))
@@ -109,7 +110,7 @@ def source_of(fleet: Fleet) -> set[str]:
 
 def events_tell_what_is_cached(fleet: Fleet, tolerance: float = 0.03, off_share: float = 1) -> str:
     """The cache holds a quarter of what conversations and single prompts need."""
-    said = compare(fleet, PAUSE_WITH_EVENTS_S, tolerance, off_share)
+    said = compare(fleet, HEAR_EVENTS_S, tolerance, off_share)
     expect(source_of(fleet) == {"events"}, f"{said}; known by {source_of(fleet)}")
     return said
 
@@ -118,7 +119,7 @@ def answers_tell_what_is_cached(fleet: Fleet, tolerance: float = 0.10, off_share
     """The same without events: routers learn from the cached tokens that the engine reports."""
     fleet.options = lambda engines: ["--worker-urls", engines[0].url, "--kv-events", "off"]
     fleet.start_routers()
-    return compare(fleet, PAUSE_S, tolerance, off_share)
+    return compare(fleet, 0, tolerance, off_share)
 
 
 def other_version(programs: Path) -> Case:
@@ -127,7 +128,7 @@ def other_version(programs: Path) -> Case:
         fleet.setup = replace(fleet.setup, programs=programs)
         fleet.options = lambda engines: ["--worker-urls", engines[0].url]
         fleet.start_routers()
-        return compare(fleet, PAUSE_WITH_EVENTS_S, float("inf"))
+        return compare(fleet, HEAR_EVENTS_S, float("inf"))
 
     return Case("vllm_another_version_predicts_what_is_cached", check)
 
