@@ -17,6 +17,8 @@ CLIENTS = 28
 SHARED_S = 60.0
 # Nodes evict no entry that is younger than 10 s, and a fast machine sends a round of prompts in less.
 EVICTABLE_AFTER_S = 11.0
+# Two clients with this pause send at most 50 prompts in that time. Half of them miss, and the two small caches hold 29.
+PRESSURE_PAUSE_S = 0.4
 
 
 def converse(fleet: Fleet, number: int, turns: int, choices: list[str] = SHORT) -> list[str]:
@@ -122,7 +124,7 @@ def predictions_come_true_for_long_words(fleet: Fleet) -> str:
     return forecast.judge(0.10)
 
 
-def ask_prompts(fleet: Fleet, order: list[int]) -> None:
+def ask_prompts(fleet: Fleet, order: list[int], pause_s: float = 0) -> None:
     """Prompts of some 560 tokens by number, two at a time."""
 
     def work(half: int) -> None:
@@ -132,6 +134,7 @@ def ask_prompts(fleet: Fleet, order: list[int]) -> None:
             router = fleet.routers[place % len(fleet.routers)]
             answer = client.ask(router.port, "/v1/chat/completions", chat(messages, 4))
             expect(answer.status == 200, f"status {answer.status}: {answer.body[:300]!r}")
+            time.sleep(pause_s)
 
     at_once(2, work)
 
@@ -141,9 +144,9 @@ def predictions_come_true_under_cache_pressure(fleet: Fleet) -> str:
     source = random.Random(5)
     numbers = range(117)
     order = source.choices(numbers, [1 / (number + 1) for number in numbers], k=500)
-    ask_prompts(fleet, order[:200])  # caches are full from here on
+    ask_prompts(fleet, order[:200], PRESSURE_PAUSE_S)  # caches are full from here on
     forecast = Forecast(fleet)
-    ask_prompts(fleet, order[200:])
+    ask_prompts(fleet, order[200:], PRESSURE_PAUSE_S)
     return forecast.judge(0.20)
 
 
