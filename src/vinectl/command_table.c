@@ -241,7 +241,8 @@ static const struct command commands[] = {
      "  settings list  show the settings and their values\n"
      "  settings set NAME VALUE  override the option NAME on all nodes, without a restart\n"
      "  settings unset NAME  go back to the option of each node\n"
-     "One node gets a change, and the mesh spreads it. Exit: 4 when a node is not alive.\n",
+     "One node gets a change, and the mesh spreads it. That node refuses a threshold that its "
+     "routing policies do not use. Exit: 4 when a node is not alive.\n",
      true, settings_command},
     {"config", "[--all-nodes] [WORD...]", "the effective options of a node, and the source of each",
      "  --all-nodes  show those of every node, with keyed digests of the keys\n"

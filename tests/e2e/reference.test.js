@@ -36,8 +36,8 @@ test('the metrics and log events of a cluster at work are in the pages, as they 
   const headers = bearer('blue-key');
   await fail(engine, 1);
   for (const more of [{}, { stream: true }, { model: 'short' }, { model: 'absent' }]) await chat(a, { headers, ...more });
-  await fetch(`${a.metrics}/grapevine/v1/settings/cache-threshold`,
-    { method: 'PUT', headers: bearer('sesame'), body: '{"value": "0.5"}' });
+  await fetch(`${a.metrics}/grapevine/v1/settings/log-level`,
+    { method: 'PUT', headers: bearer('sesame'), body: '{"value": "debug"}' });
   a.child.kill('SIGHUP');
   await Promise.all([a.saw('reload.done'), b.saw('setting.changed')]);
   const page = await (await fetch(`${a.metrics}/metrics`, { headers: bearer('sesame') })).text();

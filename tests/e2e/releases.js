@@ -176,7 +176,7 @@ export const changeFields = async (node, engine) => {
     added: worker.answer,
     changed: await ask(node.url, 'PATCH', worker.path, '{"labels": {"a": "b"}}'),
     removed: await ask(node.url, 'DELETE', worker.path),
-    set: await ask(node.url, 'PUT', '/grapevine/v1/settings/cache-threshold', '{"value": "0.5"}'),
+    set: await ask(node.url, 'PUT', '/grapevine/v1/settings/log-level', '{"value": "info"}'),
     flushed: await ask(node.url, 'POST', '/flush_cache'),
   };
   await awaitGone(node, worker);

@@ -102,7 +102,8 @@ const sparesOf = ({ spares: { urls } }, round) => ({ kept: urls[3 * round], pass
 export const flagsOf = (state, version) => {
   const when = (kind, flags) => (knows({ version }, kind) ? flags : []);
   const each = (make) => state.rounds.flatMap(make);
-  return ['--health-check-interval-secs', '86400', '--health-check-timeout-secs', '60', '--health-failure-threshold', '1',
+  // No request goes to a prefill worker. That policy only makes the nodes accept the thresholds as settings.
+  return ['--prefill-policy', 'cache_aware', '--health-check-interval-secs', '86400', '--health-check-timeout-secs', '60', '--health-failure-threshold', '1',
     '--health-success-threshold', '1', '--load-monitor-interval', '0', '--disable-circuit-breaker',
     '--worker-urls', state.stuck.url, state.costly.url, state.frail.url, ...when('removal', each((round) => sparesOf(state, round).listed)),
     ...each((round) => [`rated-${round}`, `metered-${round}`]).flatMap((tenant) => ['--tenant-api-keys', `${tenant}:key-${tenant}`]),

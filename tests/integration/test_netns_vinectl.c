@@ -64,7 +64,7 @@ static void check_node_that_only_the_operator_reaches(struct gv_hosts *hosts)
     expect(lan, ARGS("doctor"), 1, "FINDING: The cluster is partitioned");
     expect(lan, ARGS("top"), 4, "or a network partition hides it");
     expect(lan, ARGS("nodes", "forget", "node-c"), 2, "it is alive, says node-c");
-    expect(lan, ARGS("settings", "set", "cache-threshold", "0.9"), 4, "node node-c is dead");
+    expect(lan, ARGS("settings", "set", "log-level", "debug"), 4, "node node-c is dead");
     expect(lan, ARGS("workers", "drain", WORKER, "--no-wait"), 4, "node node-c is dead");
     expect(lan, ARGS("workers", "wait", WORKER, "--timeout=0.1"), 124,
            "it is ready on node node-c");
@@ -72,7 +72,7 @@ static void check_node_that_only_the_operator_reaches(struct gv_hosts *hosts)
     struct gv_process diff;
     start_vinectl(lan, &diff, ARGS("diff"));
     expect_end(&diff, 1, "3 nodes hold 2 different states");
-    CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-a, node-b  cache-threshold=0.9"));
+    CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-a, node-b  log-level=debug"));
     CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-a, node-b  " WORKER " (regular, draining)"));
     CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-c          " WORKER " (regular)"));
 }

@@ -33,6 +33,34 @@ static const struct gv_mesh_setting *find(const struct gv_mesh_setting *settings
     return NULL;
 }
 
+/* The settings that only some policies use. */
+static const struct threshold {
+    const char *name;
+    bool (*is_used_by)(const struct gv_policy *policy);
+} thresholds[] = {{"cache-threshold", gv_policy_uses_cache_threshold},
+                  {"balance-abs-threshold", gv_policy_uses_balance_thresholds},
+                  {"balance-rel-threshold", gv_policy_uses_balance_thresholds}};
+
+static bool is_used(const struct gv_proxy_shared *shared, const struct threshold *threshold)
+{
+    bool has_user = false;
+    for (unsigned pool = 0; pool < GV_POOL_COUNT; pool++) {
+        has_user = has_user || threshold->is_used_by(shared->policies[pool]) ||
+                   threshold->is_used_by(shared->keyed[pool]);
+    }
+    return has_user;
+}
+
+static bool has_effect(const struct gv_proxy_shared *shared, const char *name)
+{
+    for (size_t i = 0; i < sizeof thresholds / sizeof thresholds[0]; i++) {
+        if (strcmp(thresholds[i].name, name) == 0) {
+            return is_used(shared, &thresholds[i]);
+        }
+    }
+    return true;
+}
+
 /* The value in effect on this node, where it comes from, and the range of the option. */
 static json_t *setting_json(const struct gv_admin_parts *parts, const char *name,
                             const struct gv_mesh_setting *set)
@@ -56,6 +84,7 @@ static json_t *setting_json(const struct gv_admin_parts *parts, const char *name
                                            : "start",
                              "range", range);
     if (json != NULL && option != NULL) {
+        json_object_set_new(json, "has_effect", json_boolean(has_effect(parts->shared, name)));
         json_object_set_new(json, "help", json_string(option->help));
     }
     if (json != NULL && set != NULL) {
@@ -141,6 +170,13 @@ void gv_settings_api_put(const struct gv_admin_parts *parts, const struct gv_adm
     }
     if (gv_setting_read(name, value, &settings, why) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_BAD_FIELD, "%s", why);
+    } else if (!has_effect(parts->shared, name)) {
+        /* Error setting_has_no_effect: No routing policy of the node uses the setting. Remedy:
+         * Change the policy first. */
+        gv_response_error(response, 400, "setting_has_no_effect",
+                          "%s has no effect under the policy %s of node %s; first give the nodes a "
+                          "policy that uses it, such as --policy cache_aware, and reload",
+                          name, parts->shared->config->policy, parts->shared->node_name);
     } else if (gv_setting_format(name, &settings, value, sizeof value) == GV_OK) {
         write_setting(parts, name, value, response); /* "info" for "INFO": older nodes want that */
     }

@@ -89,6 +89,16 @@ void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
                           memory_order_relaxed);
 }
 
+bool gv_policy_uses_cache_threshold(const struct gv_policy *policy)
+{
+    return policy != NULL && policy->row->uses_cache_threshold;
+}
+
+bool gv_policy_uses_balance_thresholds(const struct gv_policy *policy)
+{
+    return policy != NULL && (!policy->row->sees_overloaded || policy->row->judges_balance);
+}
+
 bool gv_policy_uses_prefix(const struct gv_policy *policy)
 {
     return policy->row->uses_prefix;

@@ -108,12 +108,14 @@ struct gv_policy_row {
     bool seeks_cache;    /* it chooses for cache hits; where no worker has a cache, load decides */
     bool uses_residency; /* which adapters or models are loaded */
     bool obeys_target;   /* request->target; choose() then runs even with one eligible worker */
+    bool uses_cache_threshold;
     uint32_t key_load_limit_min; /* up to this load, a routing key never leaves its worker */
 
     /* When it is called, and with which workers. */
     bool is_always_asked; /* also with one eligible worker, because the policy keeps state */
     bool sees_overloaded; /* overloaded workers are offered too, and the policy treats them itself;
                              for all other policies they are left out (gv_policy_is_uneven()) */
+    bool judges_balance;  /* with sees_overloaded: it calls gv_policy_is_uneven() itself */
 
     /* Create and free policy->state; NULL for a policy without. Errors: GV_ENOMEM. */
     enum gv_err (*init)(struct gv_policy *policy);

@@ -38,13 +38,16 @@ static size_t add_row(struct table *table, const struct answers *answers, const 
     snprintf(text, sizeof text, "%zu of %zu", equal, answers->answered);
     table_text(table, text);
     table_text(table, text_of(setting, "origin"));
+    table_text(table, json_is_false(json_object_get(setting, "has_effect"))
+                          ? "not used by the policy"
+                          : NULL);
     return answers->answered - equal;
 }
 
 static enum outcome list(const struct context *context)
 {
-    static const char *const names[] = {"SETTING", "VALUE",   "SOURCE", "STARTED-WITH",
-                                        "RANGE",   "SAME ON", "SET BY", NULL};
+    static const char *const names[] = {
+        "SETTING", "VALUE", "SOURCE", "STARTED-WITH", "RANGE", "SAME ON", "SET BY", ">NOTE", NULL};
     struct answers answers;
     struct table table;
     enum outcome outcome = OUTCOME_OK;

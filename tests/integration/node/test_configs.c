@@ -206,7 +206,7 @@ static bool prints_settings(const struct gv_world_node *node, const char *key_fi
 
 static bool is_set(const struct gv_world_node *node, const char *key_file)
 {
-    static const char *const words[4] = {"list", NULL, NULL, "0.75"};
+    static const char *const words[4] = {"list", NULL, NULL, "debug"};
     return prints_settings(node, key_file, words);
 }
 
@@ -245,7 +245,7 @@ static void the_guarded_config_serves_tenants_and_operators(void)
         CU_ASSERT_TRUE(is_answered(&world.nodes[i], "sk-acme-1", "200"));
         CU_ASSERT_TRUE(is_answered(&world.nodes[i], "sk-nobody", "401"));
     }
-    static const char *const change[4] = {"set", "cache-threshold", "0.75", ""};
+    static const char *const change[4] = {"set", "log-level", "debug", ""};
     (void)prints_settings(&world.nodes[0], olivia, change);
     GV_AWAIT(is_set(&world.nodes[1], olivia));
     const char *tenant = write_file("tenant.key", "sk-acme-1\n");

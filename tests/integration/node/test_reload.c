@@ -277,8 +277,8 @@ static void refused_reload_changes_nothing_and_says_why(void)
 
 static void config_shows_values_in_force_with_their_sources_and_no_key(void)
 {
-    struct gv_world_node *node = begin("worker_api_key: hidden-key");
-    (void)gv_world_add_node(&world, ARGS("--config", write_config("")));
+    struct gv_world_node *node = begin("worker_api_key: hidden-key\npolicy: cache_aware");
+    (void)gv_world_add_node(&world, ARGS("--config", write_config("policy: cache_aware")));
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     CU_ASSERT_EQUAL(run(node->port, ARGS("config")), 0);
     CU_ASSERT(printed("(1, not shown)"));
@@ -289,7 +289,7 @@ static void config_shows_values_in_force_with_their_sources_and_no_key(void)
     CU_ASSERT_EQUAL(run(node->port, ARGS("settings", "set", "cache-threshold", "0.75")), 0);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(gv_process_await(&world.nodes[1].process, "setting.changed", NULL, 0));
-    (void)write_config("cache_threshold: 0.25\nqueue_size: 77");
+    (void)write_config("policy: cache_aware\ncache_threshold: 0.25\nqueue_size: 77");
     CU_ASSERT_EQUAL(run(node->port, ARGS("reload", "--all-nodes")), 0);
     CU_ASSERT(said("2 of 2"));
     CU_ASSERT_EQUAL(run(node->port, ARGS("config", "queue_size")), 0);

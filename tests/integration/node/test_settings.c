@@ -108,7 +108,40 @@ static void invalid_settings_are_refused_and_named(void)
     gv_world_end(&world);
 }
 
+/* The first threshold belongs to cache_aware, and the other two to all policies that avoid
+ * overloaded workers by them. */
+static void a_threshold_that_no_policy_of_the_node_uses_is_refused(void)
+{
+    static const struct {
+        const char *flags[5];
+        bool uses_cache, uses_balance;
+    } rows[] = {{{NULL}, false, false},
+                {{"--policy", "passthrough"}, false, false},
+                {{"--policy", "cache_aware"}, true, true},
+                {{"--policy", "round_robin"}, false, true},
+                {{"--policy", "manual"}, false, true},
+                {{"--routing-key-override"}, false, true},
+                {{"--pd-disaggregation", "--prefill-policy", "cache_aware"}, true, true}};
+    static const char *const names[] = {"cache-threshold", "balance-abs-threshold",
+                                        "balance-rel-threshold"};
+    char text[8000];
+    for (size_t row = 0; row < sizeof rows / sizeof rows[0]; row++) {
+        struct gv_world_node *node = gv_world_add_node(&world, rows[row].flags);
+        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+            bool is_used = i == 0 ? rows[row].uses_cache : rows[row].uses_balance;
+            CU_ASSERT_EQUAL(ask(node, "PUT", names[i], "{\"value\":1}", text, sizeof text),
+                            is_used ? 200 : 400);
+            CU_ASSERT_EQUAL(strstr(text, "--policy cache_aware") == NULL, is_used);
+        }
+        CU_ASSERT_EQUAL(reports(node, "\"set_to\""), rows[row].uses_balance);
+        CU_ASSERT_EQUAL(reports(node, "\"has_effect\":false"), !rows[row].uses_cache);
+        CU_ASSERT_EQUAL(ask(node, "PUT", "log-level", "{\"value\":\"info\"}", NULL, 0), 200);
+        gv_world_end(&world);
+    }
+}
+
 GV_SUITE("integration/settings",
          GV_CASE(a_setting_changes_decisions_on_all_nodes_until_it_is_unset),
          GV_CASE(a_setting_survives_its_writer_and_reaches_new_nodes),
-         GV_CASE(invalid_settings_are_refused_and_named))
+         GV_CASE(invalid_settings_are_refused_and_named),
+         GV_CASE(a_threshold_that_no_policy_of_the_node_uses_is_refused))

@@ -196,11 +196,14 @@ static void gossip_shows_refusals_and_alarms(void)
 static void settings_are_listed_set_and_unset_on_all_nodes(void)
 {
     for (int i = 0; i < 2; i++) {
-        gv_world_add_node(&world, NULL);
+        gv_world_add_node(&world, ARGS("--policy", "round_robin"));
     }
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     uint16_t port = world.nodes[0].port;
+    CU_ASSERT_EQUAL(run(port, ARGS("settings", "set", "cache-threshold", "0.5")), 2);
+    CU_ASSERT_TRUE(said("cache-threshold has no effect under the policy round_robin"));
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "list")), 0);
+    CU_ASSERT_TRUE(printed("not used by the policy"));
     CU_ASSERT_TRUE(said("healthy: 2 nodes have the same settings"));
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "set", "balance-abs-threshold", "7")), 0);
     CU_ASSERT_TRUE(said("balance-abs-threshold: set to 7"));

@@ -109,6 +109,11 @@ void gv_policy_forget_key(struct gv_policy *policy, uint64_t routing_key);
 void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
                     uint32_t balance_abs_threshold, double balance_rel_threshold);
 
+/** Do the first of these thresholds, and the other two, change any of its decisions? false for
+ * NULL. */
+bool gv_policy_uses_cache_threshold(const struct gv_policy *policy);
+bool gv_policy_uses_balance_thresholds(const struct gv_policy *policy);
+
 /** Does the policy use fingerprints? If not, the caller need not hash the prompt. */
 bool gv_policy_uses_prefix(const struct gv_policy *policy);
 

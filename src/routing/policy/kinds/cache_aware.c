@@ -36,6 +36,8 @@ const struct gv_policy_row gv_policy_cache_aware = {
     .uses_prefix = true,
     .seeks_cache = true,
     .uses_trie = true,
+    .uses_cache_threshold = true,
+    .judges_balance = true,
     .sees_overloaded = true, /* it has a rule of its own for uneven loads */
     .choose = choose,
 };

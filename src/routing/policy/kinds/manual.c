@@ -331,6 +331,7 @@ const struct gv_policy_row gv_policy_manual = {
     .uses_prefix = true, /* not for the choice, but to predict cached tokens */
     .uses_trie = true,
     .is_always_asked = true,
+    .judges_balance = true,
     .sees_overloaded = true, /* a key stays with its worker even then */
     .init = init,
     .deinit = deinit,
