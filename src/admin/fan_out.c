@@ -48,17 +48,22 @@ static bool ask(struct gv_fan_out_reply *reply)
     bool takes_client_key =
         fan_out->plan.client_key != NULL && gv_worker_key(reply->worker)[0] == '\0';
     const char *key = takes_client_key ? fan_out->plan.client_key : fan_out->plan.api_key;
-    const struct gv_http_call_request request = {
-        .worker = reply->worker,
-        .api_key = admin_key != NULL ? admin_key : key,
-        .method = fan_out->plan.method,
-        .path = reply->is_second ? fan_out->plan.second_path : fan_out->plan.path,
-        .json = fan_out->plan.body,
-        .body_max_bytes = GV_HTTP_CALL_BODY_MAX,
-        .keep = fan_out->plan.keep,
-        .timeout_ms = fan_out->plan.timeout_ms,
-        .on_done = on_answer,
-        .owner = reply};
+    const char *path = reply->is_second ? fan_out->plan.second_path : fan_out->plan.path;
+    char own_path[GV_FAN_OUT_PATH_BYTES];
+    if (fan_out->plan.write_path != NULL) {
+        fan_out->plan.write_path(path, reply->worker, own_path);
+        path = own_path;
+    }
+    const struct gv_http_call_request request = {.worker = reply->worker,
+                                                 .api_key = admin_key != NULL ? admin_key : key,
+                                                 .method = fan_out->plan.method,
+                                                 .path = path,
+                                                 .json = fan_out->plan.body,
+                                                 .body_max_bytes = GV_HTTP_CALL_BODY_MAX,
+                                                 .keep = fan_out->plan.keep,
+                                                 .timeout_ms = fan_out->plan.timeout_ms,
+                                                 .on_done = on_answer,
+                                                 .owner = reply};
     const struct gv_fan_outs *all = fan_out->parts->fan_outs;
     if (gv_http_client_call(fan_out->plan.asks_nodes ? all->node_client : all->client, &request) !=
         GV_OK) {

@@ -16,6 +16,8 @@
 #include "grapevine/base/list.h"
 #include "grapevine/upstream/http_call.h"
 
+#define GV_FAN_OUT_PATH_BYTES 1025 /* with its NUL; the HTTP client takes no longer path */
+
 /* One worker's reply. */
 struct gv_fan_out_reply {
     struct gv_fan_out *fan_out;     /* borrowed */
@@ -44,6 +46,9 @@ struct gv_fan_out_plan {
     /* Callers without a key cannot be limited. So while the same workers are being asked for the
      * same `finish`, a further caller gets that response too. */
     bool is_shared;
+    /* Writes the path for one target, in place of `path`; may be NULL. */
+    void (*write_path)(const char *path, const struct gv_worker *target,
+                       char own_path[GV_FAN_OUT_PATH_BYTES]);
     bool asks_nodes;        /* the targets are other nodes, numbered by the caller */
     bool is_admin;          /* the path is one for which engines may want --worker-admin-api-key */
     const char *api_key;    /* in place of those of the targets, or NULL; may point into `state` */

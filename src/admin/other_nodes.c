@@ -4,6 +4,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/routing/workers/labels.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -69,6 +70,20 @@ struct gv_other_nodes *gv_other_nodes_new(const struct gv_admin_parts *parts,
 
 /* ---- requests and replies ---- */
 
+/* Until a node is found dead, a node of another cluster may have its address, and its name too.
+ * The boot id comes first, so that no cut of a long query can lose it. */
+static void name_the_node(const char *path, const struct gv_worker *target,
+                          char own_path[GV_FAN_OUT_PATH_BYTES])
+{
+    const struct gv_other_node *node =
+        GV_CONTAINER((uintptr_t)target, const struct gv_other_node, target);
+    int len = (int)strcspn(path, "?");
+    bool has_query = path[len] == '?';
+    (void)snprintf(own_path, GV_FAN_OUT_PATH_BYTES, "%.*s?boot_id=%" PRIu64 "%s%s", len, path,
+                   gv_mesh_shown_boot_id(node->member.boot_id), has_query ? "&" : "",
+                   has_query ? path + len + 1 : "");
+}
+
 struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
                                       const struct gv_other_nodes *nodes,
                                       struct gv_fan_out_plan plan, struct gv_response *response)
@@ -87,6 +102,7 @@ struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
         }
     }
     plan.asks_nodes = true;
+    plan.write_path = name_the_node;
     plan.api_key = nodes->api_key;
     struct gv_fan_out *fan_out = gv_fan_out_new(
         parts, &plan, gv_registry_acquire(parts->shared->registry), targets, count, response);
@@ -109,8 +125,9 @@ static const char *advice_for(const struct gv_fan_out_reply *reply, const char *
     if (reply->status == 404) {
         return if_absent;
     }
-    return reply->status == 200 ? "another node or process responded; check its --advertise-url"
-                                : "see its log";
+    return reply->status == 200 || reply->status == 421
+               ? "another node or process responded; check its --advertise-url"
+               : "see its log";
 }
 
 json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct gv_other_node *node,

@@ -142,21 +142,33 @@ static bool matches(const struct route *route, const char *path)
 }
 
 /* ?node=NAME says which node a request is meant for. A load balancer, or an address that has passed
- * to another node, may deliver it elsewhere, where it must change nothing. */
+ * to another node, may deliver it elsewhere, where it must change nothing. Names repeat from
+ * cluster to cluster, so &boot_id=N names the very process that the caller's cluster knows. */
 static bool is_meant_for_us(const struct gv_admin_parts *parts,
                             const struct gv_admin_request *request, struct gv_response *response)
 {
-    char name[GV_NODE_NAME_MAX];
-    if (strncmp(request->path, "/grapevine/", 11) != 0 ||
-        !gv_request_parameter(request, "node", name, sizeof name) ||
-        strcmp(name, parts->shared->node_name) == 0) {
+    const char *own = parts->shared->node_name;
+    char text[GV_NODE_NAME_MAX];
+    uint64_t boot_id;
+    if (strncmp(request->path, "/grapevine/", 11) != 0) {
         return true;
     }
-    /* Error WRONG_NODE: The request has `?node=NAME` and has reached another node. Nothing was
-     * changed. Remedy: Send it to the address of the node that it names. */
-    gv_response_error(response, 421, "WRONG_NODE", "this is node %s, not %s",
-                      parts->shared->node_name, name);
-    return false;
+    if (gv_request_parameter(request, "node", text, sizeof text) && strcmp(text, own) != 0) {
+        /* Error WRONG_NODE: The request has `?node=NAME` or `?boot_id=N` and has reached another
+         * node. Nothing was changed. Remedy: Send it to the address of the node that it names. */
+        gv_response_error(response, 421, "WRONG_NODE", "this is node %s, not %s", own, text);
+        return false;
+    }
+    if (gv_request_parameter(request, "boot_id", text, sizeof text) &&
+        (!gv_slice_to_u64(gv_slice_text(text), &boot_id) ||
+         boot_id != gv_mesh_shown_boot_id(gv_mesh_boot_id(parts->mesh)))) {
+        gv_response_error(response, 421, "WRONG_NODE",
+                          "this is another node named %s: it is of another cluster, or has "
+                          "restarted and not joined yet",
+                          own);
+        return false;
+    }
+    return true;
 }
 
 static struct gv_fan_out *call_handler(const struct route *route,

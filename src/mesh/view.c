@@ -346,6 +346,11 @@ uint64_t gv_mesh_estimated_version(struct gv_mesh *mesh)
     return version;
 }
 
+uint64_t gv_mesh_boot_id(const struct gv_mesh *mesh)
+{
+    return mesh->boot_id;
+}
+
 uint32_t gv_mesh_settings(struct gv_mesh *mesh, struct gv_mesh_setting settings[GV_SETTINGS_MAX])
 {
     struct gv_view_picture *picture = acquire(&mesh->view);

@@ -5,13 +5,15 @@
 
 #include "vinectl/visible.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define NAME_PATH "/grapevine/v1/digest" /* small, and every version has the node's name in it */
-#define NAMES_SHOWN_MAX 8                /* in a verdict; stderr and JSON have all */
+/* Every version has the node's name and boot id in it. Those up to 0.7.0 list all members. */
+#define NAME_PATH       "/grapevine/v1/nodes?members=self"
+#define NAMES_SHOWN_MAX 8 /* in a verdict; stderr and JSON have all */
 
 json_t *ask_one(const struct context *context, const char *path, struct gv_slice body,
                 enum outcome *outcome)
@@ -62,13 +64,24 @@ static void batch_deinit(struct batch *batch)
     free(batch->targets);
 }
 
+/* `path` with the parameters that make any other node refuse the request. Owned by the caller. */
+static char *path_for(const struct answer *target, const char *path)
+{
+    char boot_id[sizeof "18446744073709551615"];
+    snprintf(boot_id, sizeof boot_id, "%" PRIu64, target->boot_id);
+    char *named = request_path_with(path, "node", target->node);
+    char *whole = request_path_with(named, "boot_id", target->boot_id != 0 ? boot_id : NULL);
+    free(named);
+    return whole;
+}
+
 static struct fetch *add_at_url(struct batch *batch, const struct answers *answers,
                                 struct answer *target, struct question question)
 {
     batch->targets[batch->count] = target;
     batch->fetches[batch->count] =
         (struct fetch){.url = target->url,
-                       .path = request_path_with(question.path, "node", target->node),
+                       .path = path_for(target, question.path),
                        .body = question.body,
                        .tls_name = answers->tls_name[0] != '\0' ? answers->tls_name : NULL};
     return &batch->fetches[batch->count++];
@@ -198,6 +211,23 @@ static void repeat_with_key(const struct context *context, struct batch *batch)
     }
 }
 
+/* The answer to NAME_PATH, unless it is another node's. Nodes up to 0.7.0 ignore the boot id in a
+ * request, so they must be told apart here. */
+static json_t *read_name(const struct fetch *fetch, const struct answer *member,
+                         char error[ERROR_BYTES])
+{
+    json_t *json = read_from(fetch, member->node, true, error);
+    if (json == NULL || members_sender_boot_id(json) == member->boot_id) {
+        return json;
+    }
+    snprintf(error, ERROR_BYTES,
+             "%.300s: another node named %.64s responds there: it is of another cluster, or has "
+             "restarted and not joined yet",
+             fetch->url, member->node);
+    json_decref(json);
+    return NULL;
+}
+
 bool ask_names(const struct context *context, struct answers *answers, enum outcome *outcome)
 {
     struct batch batch;
@@ -216,7 +246,7 @@ bool ask_names(const struct context *context, struct answers *answers, enum outc
         struct answer *answer = batch.targets[i];
         char later_error[ERROR_BYTES];
         if (answer->json == NULL) {
-            answer->json = read_from(&batch.fetches[i], answer->node, true,
+            answer->json = read_name(&batch.fetches[i], answer,
                                      answer->error[0] == '\0' ? answer->error : later_error);
             answer->is_via_endpoint = batch.fetches[i].addr.family != 0;
         }

@@ -5,9 +5,9 @@
  * reach the same node. A command that speaks for the cluster takes three steps:
  *
  *     1. The endpoint lists the members (members.h).
- *     2. Each member that has not left is asked for its name at its own URL. So nothing is changed
- *        at an address where another node answers. The endpoint stands in for a URL that fails, if
- *        it leads to that very node again.
+ *     2. Each member that has not left is asked for its name and boot id at its own URL. So
+ *        nothing is changed at an address where another node answers, even one of the same name.
+ *        The endpoint stands in for a URL that fails, if it leads to that very node again.
  *     3. The nodes that were reached get the command's requests. Each names the node that it is
  *        for, and the name in the answer is checked.
  *

@@ -115,8 +115,9 @@ static const struct entry flags[] = {
 static const struct entry notes[] = {
     {CONNECTION, NULL, "Finding nodes",
      "vinectl asks the endpoint for the members, at up to 16 addresses of a name. It then queries "
-     "each node at its --advertise-url (by default its address and data port), and checks the name "
-     "in the response. Where that fails, it uses an address of the endpoint that leads to the same "
+     "each node at its --advertise-url (by default its address and data port), and checks its name "
+     "and boot id, so a node of another cluster that has taken the address is left alone. Where "
+     "that fails, it uses an address of the endpoint that leads to the same "
      "node."},
     {CONNECTION, NULL, "Which nodes are queried",
      "By default, nodes, workers, tree, events, config and reload query one node. top queries one "

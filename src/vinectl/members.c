@@ -15,6 +15,74 @@ bool member_has_status(const struct answer *member, const char *status)
     return strcmp(member->status, status) == 0;
 }
 
+static const json_t *sender_of(const json_t *list)
+{
+    return item_with(list, "nodes", "name", text_of(list, "node"));
+}
+
+uint64_t members_sender_boot_id(const json_t *list)
+{
+    return number_of(sender_of(list), "boot_id");
+}
+
+static bool is_sender(const json_t *list, const char *name, const json_t *member)
+{
+    return strcmp(text_of(list, "node"), name) == 0 &&
+           members_sender_boot_id(list) == number_of(member, "boot_id");
+}
+
+static bool knows_sender(const json_t *list, const json_t *other)
+{
+    const char *name = text_of(other, "node");
+    return is_sender(other, name, item_with(list, "nodes", "name", name));
+}
+
+/* Does the sender of lists[at] respond at the URL of another cluster's member? Nodes may also share
+ * the URL of a load balancer, so a member that has sent a list is not displaced. */
+static bool displaces_member(json_t *const *lists, size_t count, size_t at)
+{
+    const char *url = text_of(sender_of(lists[at]), "http_url");
+    for (size_t i = 0; url[0] != '\0' && i < count; i++) {
+        const json_t *member = item_with(lists[i], "nodes", "http_url", url);
+        bool is_displaced = member != NULL && !knows_sender(lists[i], lists[at]) &&
+                            !knows_sender(lists[at], lists[i]);
+        for (size_t j = 0; is_displaced && j < count; j++) {
+            is_displaced = !is_sender(lists[j], text_of(member, "name"), member);
+        }
+        if (is_displaced) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Drop the lists of nodes that have taken over the URL of another list's member, unless no list
+ * would be left. Returns the first that is. */
+static size_t drop_strangers(json_t **lists, size_t count, bool is_quiet)
+{
+    bool is_stranger[FETCH_ADDRS_MAX];
+    bool has_member = false;
+    size_t first = count;
+    for (size_t i = 0; i < count; i++) {
+        is_stranger[i] = displaces_member(lists, count, i);
+        has_member = has_member || (lists[i] != NULL && !is_stranger[i]);
+    }
+    for (size_t i = count; i-- > 0;) {
+        if (has_member && is_stranger[i]) {
+            if (!is_quiet) {
+                print_error(
+                    "note: the endpoint also leads to %s, where a node %s runs that has not "
+                    "joined this cluster; it is left out",
+                    text_of(sender_of(lists[i]), "http_url"), text_of(lists[i], "node"));
+            }
+            json_decref(lists[i]);
+            lists[i] = NULL;
+        }
+        first = lists[i] != NULL ? i : first;
+    }
+    return first;
+}
+
 /* Add the members of one node's list to `members`, an object by name. The first list counts as it
  * is. Later ones only add nodes that run and that the first does not know to run. */
 static void merge(json_t *members, const json_t *list, bool is_first)
@@ -32,8 +100,9 @@ static void merge(json_t *members, const json_t *list, bool is_first)
             json_object_set(members, name, member);
         } else if (is_news && strcmp(text_of(member, "status"), "alive") == 0) {
             json_object_set_new(members, name,
-                                json_pack("{s:s, s:s}", "status", "unknown", "http_url",
-                                          text_of(member, "http_url")));
+                                json_pack("{s:s, s:s, s:I}", "status", "unknown", "http_url",
+                                          text_of(member, "http_url"), "boot_id",
+                                          (json_int_t)number_of(member, "boot_id")));
         }
     }
 }
@@ -64,9 +133,10 @@ static void fill(struct answers *answers, json_t *const *lists, const struct gv_
         snprintf(answer->node, sizeof answer->node, "%s", name);
         snprintf(answer->status, sizeof answer->status, "%s", text_of(member, "status"));
         snprintf(answer->url, sizeof answer->url, "%s", text_of(member, "http_url"));
+        answer->boot_id = number_of(member, "boot_id");
         answer->is_own = flag_of(member, "self");
         for (size_t i = first; i < count; i++) {
-            if (strcmp(text_of(lists[i], "node"), name) == 0) {
+            if (is_sender(lists[i], name, member)) {
                 answer->endpoint_addr = addrs[i];
             }
         }
@@ -119,6 +189,7 @@ bool members_list(const struct context *context, struct answers *answers, enum o
     fetch_all(fetches, count, &options);
     size_t first = read_lists(context, fetches, count, lists, answers, outcome);
     if (first < count) {
+        first = drop_strangers(lists, count, context->quiet);
         fill(answers, lists, addrs, count, first);
         answers->error[0] = '\0';
         snprintf(answers->tls_name, sizeof answers->tls_name, "%s",

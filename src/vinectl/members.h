@@ -2,7 +2,8 @@
  * members.h - the nodes of the cluster, as the endpoint lists them.
  *
  * A name with several addresses is asked at each. So a host that is gone does not hold up the
- * command, and a node that has not found the others does not pass for the whole cluster.
+ * command, and a node that has not found the others does not pass for the whole cluster. But a node
+ * that has taken over the URL of a member, as an outdated DNS record may show it, is no member.
  */
 #ifndef GV_VINECTL_MEMBERS_H
 #define GV_VINECTL_MEMBERS_H
@@ -13,9 +14,10 @@
 
 /* A member, the way to it, and what it said last. */
 struct answer {
-    char node[64];   /* its name */
-    char status[12]; /* "alive", "suspect", "dead", "left"; "unknown": only others list it */
-    char url[128];   /* of its API; "": it advertises none */
+    char node[64];    /* its name */
+    char status[12];  /* "alive", "suspect", "dead", "left"; "unknown": only others list it */
+    char url[128];    /* of its API; "": it advertises none */
+    uint64_t boot_id; /* tells it from nodes of the same name; 0: it is not known */
     struct gv_addr endpoint_addr; /* where the endpoint led to it; unset: nowhere */
     bool is_own;                  /* `status` of all members is this node's view */
     bool is_via_endpoint;         /* it is asked at endpoint_addr instead of `url` */
@@ -44,6 +46,9 @@ bool members_list(const struct context *context, struct answers *answers, enum o
  * reach now, on stderr and as "unreached" in `result`. OUTCOME_PARTIAL: there are some.
  */
 enum outcome members_name_absent(const struct context *context, json_t *result);
+
+/** The boot id of the node that has sent this list of members. */
+uint64_t members_sender_boot_id(const json_t *list);
 
 bool member_has_status(const struct answer *member, const char *status);
 

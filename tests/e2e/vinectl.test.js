@@ -258,7 +258,7 @@ describe('vinectl', { concurrency: true }, () => {
     await once(heir.close(), 'close');
     assert.deepEqual(keys, [undefined], 'another program at its address gets no key');
     const alone = await startNode(t, '--host', cluster.hosts[2], '--port', cluster.port, '--node-name', 'c', '--api-key', 'sesame');
-    expectRun(await cluster.at('a', 'nodes', 'forget', 'c'), 2, /cannot forget c/); // a node there gets it, and answers
+    expectRun(await cluster.at('a', 'status'), 4, /another node named c/); // a node there gets it, and answers
     await stop(alone);
     expectRun(await cluster.byName('status'), 4, /vinectl nodes forget c/);
     expectRun(await cluster.byName('top'), 4, /Node c is dead/);

@@ -111,7 +111,8 @@ AT_LIMIT = Refusal(
 )
 
 NODE = text("The node for which the request is meant. Any other node answers 421 and changes nothing.")
-WRONG_NODE = Refusal(421, "WRONG_NODE", "`node` names another node.", "PlainError")
+BOOT_ID = text("The `boot_id` of that node in the list of members. It tells nodes of the same name apart.")
+WRONG_NODE = Refusal(421, "WRONG_NODE", "`node` or `boot_id` names another node.", "PlainError")
 BAD_TARGET = Refusal(400, "bad_target", "Path or query have a malformed escape, or `%00`.")
 TOO_LARGE = Refusal(413, "request_body_too_large", "The body is too large.")
 
@@ -138,7 +139,7 @@ def read_routes(tree: Tree, source: str) -> dict[str, Rule]:
 def check(routes: dict[str, Rule], source: str) -> None:
     described = {route: operation for group in GROUPS.values() for route, operation in group.items()}
     in_code = set(re.findall(r'gv_request_parameter\(\s*request,\s*"(\w+)"', source))
-    in_text = {"node", *(name for operation in described.values() for name in operation.query)}
+    in_text = {"node", "boot_id", *(name for operation in described.values() for name in operation.query)}
     faults = [
         *(f"{route} is in {ROUTES}: describe it in tools/generators/admin/" for route in routes.keys() - described),
         *(f"{route} is described, but is not in {ROUTES}" for route in described.keys() - routes),
@@ -190,7 +191,7 @@ def describe(path: str, group: str, operation: Operation, rule: Rule) -> Json:
     parameters += [parameter(name, "query", schema) for name, schema in operation.query.items()]
     refusals = [*operation.refusals, *access.refusals, *([AT_LIMIT] if rule.is_charged else []), BAD_TARGET]
     if path.startswith("/grapevine/"):
-        parameters.append({"$ref": "#/components/parameters/node"})
+        parameters += [{"$ref": f"#/components/parameters/{name}"} for name in ("node", "boot_id")]
         refusals.append(WRONG_NODE)
     described: Json = {"operationId": operation.name, "tags": [group], "summary": operation.summary}
     if operation.description:
@@ -223,7 +224,7 @@ def document(routes: dict[str, Rule]) -> Json:
         "paths": paths,
         "components": {
             "securitySchemes": {"key": {"type": "http", "scheme": "bearer", "description": keys}},
-            "parameters": {"node": parameter("node", "query", NODE)},
+            "parameters": {"node": parameter("node", "query", NODE), "boot_id": parameter("boot_id", "query", BOOT_ID)},
             "responses": {"OtherError": {"description": other, "content": {JSON: {"schema": ref("Error")}}}},
             "schemas": dict(sorted(SCHEMAS.items())),
         },

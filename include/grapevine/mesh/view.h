@@ -138,6 +138,15 @@ bool gv_mesh_has_old_member(struct gv_mesh *mesh);
 /** Do all members route to the data-parallel ranks of workers? */
 bool gv_mesh_routes_to_ranks(struct gv_mesh *mesh);
 
+/** The boot id of this node. Cheap; any thread. */
+uint64_t gv_mesh_boot_id(const struct gv_mesh *mesh);
+
+/** A boot id as the admin API has it, whose JSON numbers are signed. */
+static inline uint64_t gv_mesh_shown_boot_id(uint64_t boot_id)
+{
+    return boot_id >> 1;
+}
+
 /** Is the first synchronisation over? Cheap; any thread. */
 bool gv_mesh_is_synced(struct gv_mesh *mesh);
 

@@ -54,7 +54,7 @@ static json_t *member_json(const struct gv_mesh_view *view, const struct gv_memb
     if (json != NULL) {
         json_object_set_new(json, "address", address(&member->gossip_addr));
         json_object_set_new(json, "incarnation", number(member->incarnation));
-        json_object_set_new(json, "boot_id", number(member->boot_id >> 1));
+        json_object_set_new(json, "boot_id", number(gv_mesh_shown_boot_id(member->boot_id)));
         json_object_set_new(json, "rtt_us", number(member->rtt_us));
         json_object_set_new(json, "applied", number(member->applied));
         json_object_set_new(json, "missing", number(member->refused));
@@ -240,18 +240,32 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
     gv_response_json(response, 200, json);
 }
 
+static json_t *own_member_json(const struct gv_mesh_view *view)
+{
+    json_t *members = json_array();
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        if (strcmp(view->members[i].name, view->node) == 0) {
+            json_array_append_new(members, member_json(view, &view->members[i]));
+        }
+    }
+    return members;
+}
+
 void gv_cluster_api_nodes(const struct gv_admin_parts *parts,
                           const struct gv_admin_request *request, struct gv_response *response)
 {
-    (void)request;
+    char members[8];
+    bool is_brief = gv_request_parameter(request, "members", members, sizeof members) &&
+                    strcmp(members, "self") == 0;
     struct gv_mesh_view view;
     if (gv_mesh_view_get(parts->mesh, &view) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return;
     }
-    json_t *json = json_pack("{s:s, s:s, s:o, s:s?}", "node", view.node, "cluster_id",
-                             view.cluster_id, "nodes", members_json(&view), "tls_name",
-                             parts->shared->config->cluster_tls_name);
+    json_t *json =
+        json_pack("{s:s, s:s, s:o, s:s?}", "node", view.node, "cluster_id", view.cluster_id,
+                  "nodes", is_brief ? own_member_json(&view) : members_json(&view), "tls_name",
+                  parts->shared->config->cluster_tls_name);
     json_object_set_new(json, "mesh", mesh_json(parts, &view));
     gv_mesh_view_deinit(&view);
     gv_response_json(response, 200, json);

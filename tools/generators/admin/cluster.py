@@ -147,6 +147,7 @@ CLUSTER = {
                 mesh=MESH,
             )
         ),
+        query={"members": text("`self` lists only this node.", examples=["self"])},
     ),
     "POST /grapevine/v1/nodes/forget": Operation(
         "forgetNode",
@@ -233,6 +234,7 @@ CONFIGURATION = {
                         started_with=text("The value of its option."),
                         source=word("start, setting, ignored", "`ignored`: this node does not know the name or value."),
                         range=text(),
+                        has_effect=Maybe(flag("False for a threshold that no policy of this node uses.")),
                         help=Maybe(text()),
                         set_to=Maybe(text("The value of the setting, if it is set.")),
                         origin=Maybe(text("The node at which it was set.")),
@@ -250,7 +252,10 @@ CONFIGURATION = {
         segment=SETTING,
         body=record(value=anything("Within the range of the option.", type=["string", "number"])),
         example={"value": "0.5"},
-        refusals=(Refusal(400, "invalid_type", "There is no such setting, or the value is missing or out of range."),),
+        refusals=(
+            Refusal(400, "invalid_type", "There is no such setting, or the value is missing or out of range."),
+            Refusal(400, "setting_has_no_effect", "No routing policy of this node uses the setting.", "PlainError"),
+        ),
     ),
     "DELETE /grapevine/v1/settings/{id}": Operation(
         "unsetSetting",

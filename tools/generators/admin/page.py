@@ -96,7 +96,8 @@ def preface(api: Json) -> str:
         path or query 400 `bad_target`, and a body that is too large 413.
         Another method gets 405 with the header `Allow`. Every path below `/grapevine/` takes
         `?node=NAME`: any other node then returns 421 `WRONG_NODE` and changes nothing, which matters behind a load
-        balancer. An error has the form {link("Error")} or {link("PlainError")}; [errors.md](errors.md) lists the
+        balancer. Add `&boot_id=N` from the list of members to exclude a node of the same name in another cluster.
+        An error has the form {link("Error")} or {link("PlainError")}; [errors.md](errors.md) lists the
         codes."""
     )
 
