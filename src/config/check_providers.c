@@ -292,9 +292,11 @@ void gv_config_check_providers(struct gv_loading *loading)
     for_each(loading, &config->provider_contexts, add_context);
     for_each(loading, &config->provider_token_limits, add_minute_limit);
     for_each(loading, &config->provider_daily_limits, add_daily_limit);
-    if (config->provider_daily_limits.count > 0 && config->state_dir[0] == '\0') {
-        gv_config_notice(loading, "WARNING: without --state-dir, --provider-daily-token-limit "
-                                  "counts from 0 again whenever all nodes are down at once");
+    if (config->provider_daily_limits.count > 0 && config->state_dir[0] == '\0' &&
+        config->port == 0) {
+        gv_config_notice(
+            loading, "WARNING: with --port 0 and without --state-dir, --provider-daily-token-limit "
+                     "counts from 0 again whenever all nodes are down at once");
     }
     for_each(loading, &config->trusted_peers, check_peer);
     for (uint32_t i = 0; config->providers != NULL && i < config->providers->count; i++) {

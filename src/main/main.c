@@ -9,6 +9,7 @@
 #include "grapevine/gossip/engine.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/resident.h"
+#include "main/own_files.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -50,7 +51,13 @@ static struct {
 
 static enum gv_config_outcome load_config(struct gv_config *config, struct gv_buf *messages)
 {
-    return gv_config_load_into(given.argc, given.argv, environ, config, messages, messages);
+    enum gv_config_outcome outcome =
+        gv_config_load_into(given.argc, given.argv, environ, config, messages, messages);
+    if (outcome == GV_CONFIG_RUN && !gv_own_files_fill(config)) {
+        gv_config_deinit(config);
+        return GV_CONFIG_BAD;
+    }
+    return outcome;
 }
 
 int main(int argc, char **argv)
@@ -101,7 +108,7 @@ int main(int argc, char **argv)
     gv_log(GV_LOG_INFO, "node.starting", GV_STR("version", GV_VERSION),
            GV_UINT("file_limit", files), GV_UINT("memory_limit", gv_memory_limit()),
            GV_UINT("cores", gv_loop_core_count()));
-    int code = gv_node_run(&config, load_config);
+    int code = gv_own_files_open(&config, environ) ? gv_node_run(&config, load_config) : 1;
     gv_access_output_close();
     /* Event: The process ends with this exit code: 0 after a drain, 1 after a failure. */
     gv_log(code == 0 ? GV_LOG_INFO : GV_LOG_ERROR, "node.ended", GV_INT("code", code));

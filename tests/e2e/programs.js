@@ -2,17 +2,19 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { makeFolder } from './files.js';
 import { accepts } from './ports.js';
 import { until } from './until.js';
 
 export const PROCESS = { after: () => {} };
 
-// No program may find the user's proxy, Grapevine settings or Kubernetes cluster. No test trusts the system's
+// No program may find the user's proxy, Grapevine settings, state or Kubernetes cluster. No test trusts the system's
 // certificate authorities either, and reading them takes most of the time that a node needs to start.
 export const ENVIRONMENT = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/_proxy$|^GRAPEVINE_|^KUBERNETES_/i.test(name))),
   PATH: `${process.env.PATH}:/usr/sbin`,
   SSL_CERT_FILE: '/dev/null',
+  XDG_STATE_HOME: makeFolder(),
 };
 
 const running = new Set();

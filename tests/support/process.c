@@ -142,6 +142,7 @@ static void become(const struct gv_process *process, const char *const *argv)
         _exit(126);
     }
     close(log);
+    setenv("XDG_STATE_HOME", folder, 1); /* so that no node touches the user's files */
     snprintf(path, sizeof path, "%s/%s", gv_test_bin(), argv[0]);
     union {
         const char *const *in;

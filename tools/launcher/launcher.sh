@@ -15,6 +15,7 @@ fail() { echo "tools/${0##*/}: $1" >&2 && exit "${2:-1}"; }
 # Makes the folder `scratch` for the logs, which is kept after a failure.
 open_scratch() {
     scratch=$(mktemp -d "${TMPDIR:-/tmp}/grapevine-${0##*/}.XXXXXX")
+    export XDG_STATE_HOME=$scratch # so that no node touches the user's files
     trap 'finish $?' EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM

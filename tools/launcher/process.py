@@ -7,6 +7,7 @@ import os
 import re
 import signal
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -145,13 +146,20 @@ class Processes:
     environment: dict[str, str] = field(default_factory=os.environ.copy)
     own_sessions: bool = False
     started: list[Program] = field(default_factory=list)
+    _state: tempfile.TemporaryDirectory[str] | None = field(default=None, init=False)
 
     def start(self, *command: object, name: str = "", cores: set[int] | None = None) -> Program:
         """An earlier log of the same name is replaced, so that its lines do not pass for new ones."""
         words = [str(word) for word in command]
         name = name or f"{Path(words[0]).name}-{len(self.started)}"
         pinning = ["taskset", "-c", ",".join(map(str, cores))] if cores else []
-        program = Program(name, pinning + words, self.folder / f"{name}.log", self.environment, self.own_sessions)
+        # No node touches the user's files, or finds the state of an earlier one at the same port.
+        if self._state is None:
+            self._state = tempfile.TemporaryDirectory(prefix="grapevine-state-", ignore_cleanup_errors=True)
+        environment = self.environment | {"XDG_STATE_HOME": self._state.name}
+        if any(Path(word).name == "grapevine" for word in words):
+            environment["GRAPEVINE_STATE_DIR"] = f"{self._state.name}/{len(self.started)}"
+        program = Program(name, pinning + words, self.folder / f"{name}.log", environment, self.own_sessions)
         program.log.unlink(missing_ok=True)
         self.started.append(program)
         program.start()
@@ -167,3 +175,5 @@ class Processes:
     def __exit__(self, *_: object) -> None:
         for program in reversed(self.started):
             program.stop(signal.SIGKILL)
+        if self._state is not None:
+            self._state.cleanup()

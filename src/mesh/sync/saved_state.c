@@ -24,6 +24,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -171,24 +172,38 @@ bool gv_state_dir_write(int fd, struct gv_slice text)
     return true;
 }
 
+/* With --reuse-port, two processes share the directory for a while, and take turns here. The one
+ * that has waited finds the file renamed, and makes another. */
+static int open_alone(const char *path)
+{
+    for (;;) {
+        struct stat opened, named;
+        int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+        if (fd < 0 || flock(fd, LOCK_EX) != 0 || fstat(fd, &opened) != 0 ||
+            (stat(path, &named) == 0 ? named.st_ino == opened.st_ino : errno != ENOENT)) {
+            return fd;
+        }
+        (void)close(fd);
+    }
+}
+
 bool gv_state_dir_replace(const char *path, bool (*fill)(void *owner, int fd), void *owner)
 {
     char fresh[GV_STATE_PATH_BYTES + 8];
     (void)snprintf(fresh, sizeof fresh, "%s.new", path);
-    int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = open_alone(fresh);
     if (fd < 0) {
         return false;
     }
-    bool is_written = fill(owner, fd) && fsync(fd) == 0;
+    bool is_replaced =
+        ftruncate(fd, 0) == 0 && fill(owner, fd) && fsync(fd) == 0 && rename(fresh, path) == 0;
     int why = errno;
-    is_written = close(fd) == 0 && is_written;
-    if (!is_written || rename(fresh, path) != 0) {
-        why = is_written ? errno : why;
+    if (!is_replaced) {
         (void)unlink(fresh);
-        errno = why;
-        return false;
     }
-    return true;
+    (void)close(fd);
+    errno = why;
+    return is_replaced;
 }
 
 static bool write_slice(void *text, int fd)

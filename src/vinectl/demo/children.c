@@ -3,6 +3,7 @@
  */
 #include "vinectl/demo/children.h"
 
+#include "vinectl/demo/scratch.h"
 #include "vinectl/vinectl.h"
 #include "vinectl/visible.h"
 
@@ -80,6 +81,7 @@ void children_stop(void)
             pids[slot] = 0;
         }
     }
+    scratch_remove();
 }
 
 static void on_stop(int number)

@@ -2,8 +2,8 @@
  * children.h - the processes of vinectl demo, none of which outlives it.
  *
  * SIGINT, SIGTERM and SIGHUP kill and reap all children, and end vinectl with the exit code 0. If
- * vinectl ends in any other way, the kernel kills them. They keep no files, so they need no orderly
- * shutdown. Only the main thread may call these functions.
+ * vinectl ends in any other way, the kernel kills them. Their files end with the demo, so they need
+ * no orderly shutdown. Only the main thread may call these functions.
  */
 #ifndef GV_VINECTL_DEMO_CHILDREN_H
 #define GV_VINECTL_DEMO_CHILDREN_H
@@ -36,7 +36,7 @@ int children_start(size_t slot, const char *const *argv, char line[CHILD_LINE_BY
  * true. It does not wait. */
 bool children_reap(size_t slot, int *status);
 
-/** Kill all children, from the last slot to the first, and wait for them. */
+/** Kill all children, from the last slot to the first, wait for them, and remove their files. */
 void children_stop(void);
 
 #endif

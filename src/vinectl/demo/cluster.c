@@ -4,6 +4,7 @@
  */
 #include "vinectl/demo/cluster.h"
 
+#include "vinectl/demo/scratch.h"
 #include "vinectl/request.h"
 #include "vinectl/visible.h"
 
@@ -227,7 +228,7 @@ static enum outcome await_nodes(const struct cluster *cluster)
 enum outcome cluster_start(struct cluster *cluster)
 {
     children_init();
-    if (!children_find_program("grapevine", NULL, cluster->node_program) ||
+    if (!scratch_open() || !children_find_program("grapevine", NULL, cluster->node_program) ||
         (cluster->engine_count > 0 &&
          !children_find_program("grapevine-mockworker", "mockworker", cluster->engine_program))) {
         return OUTCOME_DEGRADED;

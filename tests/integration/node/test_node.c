@@ -172,10 +172,12 @@ static void of_two_nodes_with_one_name_the_newer_stops(void)
 /* With a copied --state-dir both have the same key. */
 static void of_two_nodes_with_one_name_and_key_the_copy_stops(void)
 {
-    char folder[300];
+    char folder[300], lock[320];
     (void)snprintf(folder, sizeof folder, "%s/twins", gv_test_folder());
+    (void)snprintf(lock, sizeof lock, "%s/lock", folder);
     const char *const flags[] = {"--node-name", "twin", "--state-dir", folder, NULL};
     struct gv_world_node *older = start(1, flags);
+    CU_ASSERT_EQUAL(unlink(lock), 0); /* No process holds the lock of a copy. */
     struct gv_world_node *newer = gv_world_add_node(&world, flags);
     CU_ASSERT_EQUAL(gv_process_wait(&newer->process), 1);
     CU_ASSERT_TRUE(gv_process_has_said(&newer->process, "empty --state-dir"));

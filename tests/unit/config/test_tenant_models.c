@@ -123,6 +123,9 @@ static void a_provider_has_one_limit_for_each_window(void)
     CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
     CU_ASSERT_EQUAL(run.config.providers->list[0]->tokens_per_minute, 1);
     CU_ASSERT_EQUAL(run.config.providers->list[0]->tokens_per_day, 1000000000000);
+    CU_ASSERT_FALSE(has_message(&run, "without --state-dir"));
+    done(&run);
+    load(&run, FLAGS(PROVIDER, flags[1], "p=1", "--port", "0"), NULL);
     CU_ASSERT(has_message(&run, "without --state-dir"));
     done(&run);
     for (size_t i = 0; i < 2 * (sizeof bad / sizeof bad[0]); i++) {
