@@ -293,9 +293,12 @@ static void check_headers(struct gv_loading *loading)
                         config->header_policy);
     }
     check_origins(loading);
-    if (strcmp(config->unknown_model, "pass") != 0 &&
-        strcmp(config->unknown_model, "refuse") != 0) {
-        gv_config_error(loading, "--unknown-model: '%s' is neither pass nor refuse",
+    if (strcmp(config->unknown_model, "pass") == 0) {
+        gv_config_error(loading, "--unknown-model pass: remove it; if one model is to serve all "
+                                 "names, say which with --model-alias '*=MODEL'");
+    } else if (strcmp(config->unknown_model, "load") != 0 &&
+               strcmp(config->unknown_model, "refuse") != 0) {
+        gv_config_error(loading, "--unknown-model: '%s' is neither load nor refuse",
                         config->unknown_model);
     }
     if (strcmp(config->answer_model, "auto") != 0 && strcmp(config->answer_model, "asked") != 0 &&

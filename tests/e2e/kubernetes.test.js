@@ -133,7 +133,7 @@ describe('Kubernetes', { concurrency: 8 }, () => {
     await awaitMetric(node, 'gv_model_workers_ready{pool="regular",model="large"} 0\n');
 
     api.set('large', podOf(large));
-    const forgetful = await api.startNode(...SELECTOR, '--model-memory-secs', '0.2', '--unknown-model', 'refuse');
+    const forgetful = await api.startNode(...SELECTOR, '--model-memory-secs', '0.2');
     await expectWorkers(forgetful, [a, large]);
     api.set('large', undefined);
     await until('the gauge to go', async () => !/workers_ready\{.*"large"/.test(await metricsOf(forgetful)));

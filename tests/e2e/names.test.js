@@ -142,11 +142,12 @@ describe('a name that ends in a star', () => {
       'claude-haiku-3=large', 'lar*=large', '--model-fallback', 'qwen-*=small');
     for (const [model, served] of Object.entries({
       'claude-haiku-4-5': 'small', 'claude-haiku-': 'small', 'claude-haiku-v1:0': 'small', 'claude-haiku': 'large',
-      'claude-haiku-3': 'large', 'claude-haiku-3:lora': 'large:lora', large: 'large', 'qwen-a': 'qwen-a', 'qwen-b': 'small',
+      'claude-haiku-3': 'large', large: 'large', 'qwen-a': 'qwen-a', 'qwen-b': 'small',
     })) {
       assert.deepEqual(await namesOf(node, '/v1/completions', { model }), [served], model);
     }
-    for (const model of ['claude', `claude-${'x'.repeat(256)}`]) {
+    // The exact rule keeps the adapter, which this engine does not have.
+    for (const model of ['claude', 'claude-haiku-3:lora', `claude-${'x'.repeat(256)}`]) {
       assert.equal((await send(node, '/v1/completions', { model })).status, 404, model);
     }
     const get = async (path) => (await fetch(`${node.url}/v1/models${path}`)).json();

@@ -73,9 +73,9 @@ test('a path that engines do not know is their 404; one that would harm them is 
   assert.equal(closed.code, 'closed_path');
 });
 
-test('a model that nobody lists is left to the engines, which serve only one', async () => {
-  const answer = await client().chat.completions.create({ model: 'no-such-model', messages });
-  assert.equal(answer.choices.length, 1);
+test('a model that nobody lists is refused, although the engines serve only one', async () => {
+  await assert.rejects(client().chat.completions.create({ model: 'no-such-model', messages }),
+    { status: 404, code: 'model_not_found', message: /--model-alias/ });
 });
 
 test('a body that is not JSON is a 400 with a code', async () => {

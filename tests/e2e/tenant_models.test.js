@@ -166,11 +166,11 @@ test('lists and descriptions show only what the caller may use', async () => {
   }
 });
 
-test('where any name means the only model, a tenant needs both the name and the model', async (t) => {
-  const own = await startNodeWith(t, [open], { unknown_model: 'pass', tenant_api_keys: keysOf('model', 'name', 'both'),
+test('where an alias gives every name to one model, a tenant needs that model', async (t) => {
+  const own = await startNodeWith(t, [open], { model_alias: ['*=open'], tenant_api_keys: keysOf('model', 'name', 'both'),
     tenant_models: ['model=open', 'name=gpt*', 'both=open,gpt*'] });
   const statusesFor = (model) => Promise.all(['model', 'name', 'both'].map(async (tenant) => (await own.chat(tenant, model)).status));
-  assert.deepEqual([await statusesFor('gpt-x'), await statusesFor(undefined)], [[404, 404, 200], [200, 404, 200]]);
+  assert.deepEqual([await statusesFor('gpt-x'), await statusesFor(undefined)], [[200, 404, 200], [200, 404, 200]]);
   reached();
 });
 

@@ -254,14 +254,14 @@ static void tei_servers_get_only_the_requests_for_their_model(void)
     gv_world_end(&world);
 }
 
-static void the_only_model_of_tei_takes_the_names_that_no_worker_lists(void)
+static void tei_that_names_its_model_by_a_path_gets_other_names_from_aliases(void)
 {
     struct gv_fake *tei = add_tei(INFO("\"model_id\":\"/data\""), "[1]");
     add_engine(MODELS("llm", "vllm"));
-    start_cluster(2,
-                  ARGS(OFTEN, KEYS, "--tenant-models", "acme=bge", "--model-alias", "small=bge"));
+    start_cluster(2, ARGS(OFTEN, KEYS, "--tenant-models", "acme=/data", "--model-alias",
+                          "bge=/data", "small=bge"));
     GV_AWAIT_THAT(gv_engine_count(tei, "GET /health"), >, 5 * NODE_COUNT);
-    GV_ASSERT_REPLY(embed(CLIENT, "any"), 200, "[1]");
+    CU_ASSERT_EQUAL(embed(CLIENT, "any").status, 404);
     GV_ASSERT_REPLY(embed(CLIENT, "small"), 200, "[1]");
     GV_ASSERT_REPLY(embed(TENANT, "bge"), 200, "[1]");
     CU_ASSERT_EQUAL(embed(TENANT, "any").status, 404);
@@ -320,11 +320,11 @@ static void the_short_list_of_llamacpp_has_the_models_of_all_servers(void)
     }
 }
 
-static void one_model_with_aliases_still_takes_any_name(void)
+static void one_model_with_aliases_takes_no_further_name(void)
 {
     add_engine(ALIASED("gpt-4o-mini", "qwen"));
     start_cluster(1, NULL);
-    CU_ASSERT_EQUAL(ask(NULL, "/v1/chat/completions", chat_body("other", 9)).status, 200);
+    CU_ASSERT_EQUAL(ask(NULL, "/v1/chat/completions", chat_body("other", 9)).status, 404);
     gv_world_end(&world);
 }
 
@@ -442,9 +442,9 @@ GV_VIRTUAL_SUITE("integration/dialects", GV_CASE(equal_hosts_of_one_engine_get_e
                  GV_CASE(tei_errors_that_any_server_would_send_reach_the_client_and_eject_none),
                  GV_CASE(errors_of_any_status_bring_the_health_check_forward_at_a_bounded_rate),
                  GV_CASE(tei_servers_get_only_the_requests_for_their_model),
-                 GV_CASE(the_only_model_of_tei_takes_the_names_that_no_worker_lists),
+                 GV_CASE(tei_that_names_its_model_by_a_path_gets_other_names_from_aliases),
                  GV_CASE(an_alias_of_llamacpp_leads_to_the_servers_that_have_it),
                  GV_CASE(the_short_list_of_llamacpp_has_the_models_of_all_servers),
-                 GV_CASE(one_model_with_aliases_still_takes_any_name),
+                 GV_CASE(one_model_with_aliases_takes_no_further_name),
                  GV_CASE(conversations_in_the_api_of_ollama_stay_on_their_host),
                  GV_CASE(the_lists_of_ollama_have_the_models_of_all_hosts))

@@ -98,7 +98,7 @@ static bool has_load(void)
     return gv_load_heard(rig.load, 0, &report) && report.running == 1;
 }
 
-static void llamacpp_has_slots_and_takes_any_model_name(void)
+static void llamacpp_has_slots_and_gets_only_requests_for_its_model(void)
 {
     static const struct answer answers[] = {
         {"/health", 200, "{}"}, {"/v1/models", 200, LLAMA_MODELS}, {"/props", 200, LLAMA_PROPS},
@@ -112,14 +112,7 @@ static void llamacpp_has_slots_and_takes_any_model_name(void)
     CU_ASSERT_EQUAL(atomic_load(&asked_count), 0);
     GV_AWAIT(has_load());
     CU_ASSERT_EQUAL(chat("tiny.gguf"), 200);
-    CU_ASSERT_EQUAL(chat("gpt-4"), 200);
-    gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_NOT_READY);
-    char other[] = "other";
-    CU_ASSERT_EQUAL_FATAL(
-        gv_registry_set_metadata(rig.registry, gv_slice_text("http://127.0.0.1:9"), other, NULL, 0),
-        GV_OK);
-    CU_ASSERT_EQUAL(chat("tiny.gguf"), 200);
-    CU_ASSERT_EQUAL(chat("gpt-4"), 404); /* beside another model, the name must be right */
+    CU_ASSERT_EQUAL(chat("gpt-4"), 404);
     gv_rig_stop(&rig);
 }
 
@@ -419,7 +412,8 @@ static void engines_that_all_list_their_models_and_want_a_key_are_ready(void)
     gv_rig_stop(&rig);
 }
 
-GV_SUITE("integration/engine_kinds", GV_CASE(llamacpp_has_slots_and_takes_any_model_name),
+GV_SUITE("integration/engine_kinds",
+         GV_CASE(llamacpp_has_slots_and_gets_only_requests_for_its_model),
          GV_CASE(llamacpp_that_wants_an_unknown_key_is_refused),
          GV_CASE(metrics_of_tensorrt_llm_are_never_asked_for),
          GV_CASE(owner_of_the_models_corrects_a_kind_that_was_guessed),

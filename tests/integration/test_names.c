@@ -69,6 +69,8 @@ static void the_engine_gets_the_name_of_its_model_in_every_api(void)
         CU_ASSERT(arrives_as(fake, paths[i], "{\"model\":\"m\"}", "{\"model\":\"" LONG "\"}"));
     }
     CU_ASSERT(arrives_as(fake, CHAT, "{\"mod\\u0065l\" : \"\\u006d\" }", "l\" : \"" LONG "\" }"));
+    CU_ASSERT_EQUAL(
+        gv_registry_set_metadata(rig.registry, gv_slice_text(fake->url), NULL, "sglang", 0), GV_OK);
     CU_ASSERT(arrives_as(fake, CHAT, "{\"model\":\"m:x\\\"y\"}", LONG ":x\\u0022y\"}"));
     CU_ASSERT_EQUAL(other->request_count, 0);
     stop();

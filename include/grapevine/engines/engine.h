@@ -105,8 +105,7 @@ struct gv_engine {
     const char *metric_prefix;                  /* of its own metrics; NULL: it has none */
     gv_engine_read_fn read_metrics;             /* NULL without metric_prefix */
     const struct gv_engine_question *questions; /* asked in order, after /v1/models */
-    /* The question that names the model of a kind without /v1/models, or NULL. That name is often a
-     * path, which clients do not know. So such an engine also takes unlisted names. */
+    /* The question that names the model of a kind without /v1/models, or NULL. */
     const struct gv_engine_question *model_question;
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
     /* Reads the loaded adapters or models from the response to a poll, and returns whether it has
@@ -125,6 +124,7 @@ struct gv_engine {
      * ignored too. NULL if names must match exactly. */
     const char *default_tag;
     bool ignores_model_name; /* it answers a request for a model that it does not have */
+    bool checks_model_name;  /* it refuses such a request; neither is set where that is unknown */
     bool lists_all_models;   /* an empty list in /v1/models means that the engine serves nothing */
     const char *abort_path;  /* of POST {"rid": ...}; NULL: closing the connection aborts */
     /* A GET of this path succeeds if an abort may have come from an operator, and fails during a
@@ -135,9 +135,8 @@ struct gv_engine {
     const char *pd_protocol;     /* its usual --pd-protocol; NULL: nodes know none for this kind */
     bool lists_without_key;      /* /v1/models needs no API key, though the other paths do */
     bool stops_with_its_port;    /* once the engine refuses connections, open requests may hang */
-    bool hides_aborts;    /* the engine may report an aborted answer as complete (end_check.h) */
-    bool takes_any_model; /* with one model, a request may name any */
-    bool continues_chat;  /* it understands "continue_final_message" */
+    bool hides_aborts;   /* the engine may report an aborted answer as complete (end_check.h) */
+    bool continues_chat; /* it understands "continue_final_message" */
     bool continues_reasoning; /* also when that message has only reasoning so far */
     bool takes_prompt_ids;    /* it may accept "prompt_token_ids" in "kv_transfer_params" */
     bool takes_raw_answer; /* it may append a continued message to the prompt without a template */
@@ -171,15 +170,12 @@ const struct gv_engine *gv_engine_find(const char *runtime);
  * is not part of a prefill/decode pair. */
 struct gv_abilities gv_engine_abilities(const struct gv_engine *engine, bool is_alone);
 
-/** May a request name any model? So it is when all workers have the same one and their kind ignores
- * the name; beside other models, the name chooses the worker. */
-bool gv_engines_take_any_model(const struct gv_registry_view *view);
+/** Does a worker list models whose engine might respond to other names too? */
+bool gv_engines_may_ignore_names(const struct gv_registry_view *view);
 
-/** The model of the workers whose kind has a `model_question`. The result is borrowed from the
- * view, or NULL if they have none or several. */
-const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view);
-
-/** The same for all other workers. A prompt that names no model is meant for this one. */
+/** The model of the workers whose kind has no `model_question`, and so may generate text. A prompt
+ * that names no model is meant for this one. The result is borrowed from the view, or NULL if they
+ * have none or several. */
 const char *gv_engines_find_main_model(const struct gv_registry_view *view);
 
 /** The GV_SAMPLES() that all workers of `model` honor, or all workers if it is empty. A member that

@@ -76,7 +76,7 @@ struct gv_engine_info {
     bool has_sleep_path;   /* the engine answers at gv_engine.sleep_path */
     bool sleeps_when_idle; /* the engine may sleep when idle, and load polls would prevent that */
     bool has_more_ranks;   /* the engine has more than GV_ENGINE_RANKS_MAX ranks */
-    bool has_lora;         /* its metrics or its models have shown that it takes LoRA adapters */
+    bool has_lora;         /* it has shown that it takes LoRA adapters, or hides whether it does */
     bool has_role;
     enum gv_pool role; /* meaningful when has_role */
     struct gv_engine_run run;

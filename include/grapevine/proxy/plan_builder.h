@@ -55,10 +55,6 @@ bool gv_plan_needs_model(const struct gv_proxy_shared *shared, const struct gv_r
 /** The adapter of a request for "base:adapter"; empty for other names. Borrowed from `plan`. */
 struct gv_slice gv_plan_adapter_suffix(const struct gv_plan *plan);
 
-/** What follows the first colon of an unknown name that is passed on (--unknown-model). SGLang
- * takes that for an adapter, whatever comes before. Borrowed from `plan`. */
-struct gv_slice gv_plan_passed_suffix(const struct gv_plan *plan);
-
 /** Copy the name of the model, so that the body can be freed before the plan. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_plan_own_model(struct gv_plan *plan);
 

@@ -126,6 +126,7 @@ const struct gv_engine gv_engine_dynamo = {
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/metrics", read_loads}},
+    .checks_model_name = true,
     .lists_all_models = true,
     .continues_chat = true,
     .has_no_default_limit = true,

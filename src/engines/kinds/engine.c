@@ -74,30 +74,24 @@ unsigned gv_engines_honored_samples(const struct gv_registry_view *view, struct 
     return honored != ~0u ? honored : GV_SAMPLES(N) | GV_SAMPLES(NESTED_N);
 }
 
-bool gv_engines_take_any_model(const struct gv_registry_view *view)
+bool gv_engines_may_ignore_names(const struct gv_registry_view *view)
 {
-    const char *model = NULL;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (worker->state == GV_WORKER_DRAINING) {
-            continue;
+        if (worker->model_count > 0 && !gv_engine_find(worker->runtime)->checks_model_name) {
+            return true;
         }
-        if (!gv_worker_has_one_model(worker) || !gv_engine_find(worker->runtime)->takes_any_model ||
-            (model != NULL && strcmp(model, worker->models[0]) != 0)) {
-            return false;
-        }
-        model = worker->models[0];
     }
-    return model != NULL;
+    return false;
 }
 
-static const char *find_only_model(const struct gv_registry_view *view, bool of_catch_all)
+const char *gv_engines_find_main_model(const struct gv_registry_view *view)
 {
     const char *model = NULL;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         if (worker->model_count == 0 || worker->state == GV_WORKER_DRAINING ||
-            (gv_engine_find(worker->runtime)->model_question != NULL) != of_catch_all) {
+            gv_engine_find(worker->runtime)->model_question != NULL) {
             continue;
         }
         if (model != NULL && strcmp(model, worker->models[0]) != 0) {
@@ -106,16 +100,6 @@ static const char *find_only_model(const struct gv_registry_view *view, bool of_
         model = worker->models[0];
     }
     return model;
-}
-
-const char *gv_engines_find_catch_all_model(const struct gv_registry_view *view)
-{
-    return find_only_model(view, true);
-}
-
-const char *gv_engines_find_main_model(const struct gv_registry_view *view)
-{
-    return find_only_model(view, false);
 }
 
 static bool is_name_of(const char *listed, struct gv_slice name, const char *tag)

@@ -125,7 +125,6 @@ const struct gv_engine gv_engine_llamacpp = {
     .has_short_model_list = true,
     .more_samples = GV_SAMPLES(N_CMPL),
     .ignores_model_name = true,
-    .takes_any_model = true,
     .continues_chat = true,
     .continues_reasoning = true,
     .stores_nothing = true,

@@ -76,6 +76,7 @@ const struct gv_engine gv_engine_ollama = {
     .default_tag = ":latest",
     .loads_on_demand = true,
     .ignores_n = true,
+    .checks_model_name = true,
     .lists_all_models = true,
     .has_model_lists = true,
     .has_no_default_limit = true,

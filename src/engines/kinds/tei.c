@@ -33,6 +33,5 @@ const struct gv_engine gv_engine_tei = {
     .questions = questions,
     .model_question = &questions[0],
     .ignores_model_name = true,
-    .takes_any_model = true,
     .stores_nothing = true,
 };

@@ -323,8 +323,10 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
         read_tiers(info, body);
         read_prompts(&info->prompts, body);
     }
-    /* Before the first request, this gauge has only its comment lines. */
-    info->has_lora = info->has_lora || gv_slice_find(body, gv_slice_text(LORA_GAUGE)) != NULL;
+    /* Before the first request, this gauge has only its comment lines. With --disable-log-stats it
+     * is missing like all others, and only trying shows whether the engine loads adapters. */
+    info->has_lora = info->has_lora || gv_slice_find(body, gv_slice_text("vllm:")) == NULL ||
+                     gv_slice_find(body, gv_slice_text(LORA_GAUGE)) != NULL;
     struct gv_residency_report residency = {.slots = 0};
     info->adapter_slots = read_residency(body, &residency) ? residency.slots : 0;
     info->has_more_ranks = ranks.has_more;
@@ -406,6 +408,7 @@ const struct gv_engine gv_engine_vllm = {
     .abort_check_path = "/is_paused",
     .hides_aborts = true,
     .stops_with_its_port = true,
+    .checks_model_name = true,
     .resolves_adapters = true,
     .tokenize_member = "prompt",
     .pd_protocol = "vllm",

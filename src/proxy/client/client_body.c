@@ -6,6 +6,7 @@
  */
 #include "grapevine/base/mem.h"
 #include "grapevine/base/mem_limit.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/http/form.h"
 #include "proxy/place/queue/shedding.h"
 #include "proxy/read/upload.h"
@@ -110,6 +111,22 @@ static bool may_hide_model(const struct gv_client *client)
            gv_plan_suspects_resolver(client->proxy->shared);
 }
 
+static bool has_form(const struct gv_client *client)
+{
+    static const struct gv_slice form = GV_SLICE("multipart/");
+    struct gv_slice type = gv_head_find(&client->head, "content-type");
+    return type.len >= form.len && gv_slice_equal_nocase(gv_slice_of(type.data, form.len), form);
+}
+
+/* A form may name its model behind its file. Even where the workers have only one, it must not
+ * reach an engine that would respond to another name. */
+static bool needs_model(const struct gv_client *client)
+{
+    const struct gv_registry_view *view = gv_proxy_view(client->proxy);
+    return gv_plan_needs_model(client->proxy->shared, view) ||
+           (has_form(client) && gv_engines_may_ignore_names(view));
+}
+
 bool gv_client_can_start(const struct gv_client *client)
 {
     struct gv_slice body = gv_buf_slice(&client->body);
@@ -118,18 +135,14 @@ bool gv_client_can_start(const struct gv_client *client)
     return is_beginning && client->route == GV_ROUTE_WORKER && gv_api_get(client->api)->is_opaque &&
            client->coding == GV_CODING_IDENTITY && client->request_problem == GV_PROBLEM_NONE &&
            !gv_steering_may_be_object(body) && !may_hide_model(client) &&
-           (!gv_plan_needs_model(client->proxy->shared, gv_proxy_view(client->proxy)) ||
+           (!needs_model(client) ||
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }
 
 bool gv_client_has_guarded_form(const struct gv_client *client)
 {
-    static const struct gv_slice form = GV_SLICE("multipart/");
-    if (client->steering == GV_STEERING_NONE || !gv_api_get(client->api)->is_opaque) {
-        return false;
-    }
-    struct gv_slice type = gv_head_find(&client->head, "content-type");
-    return type.len >= form.len && gv_slice_equal_nocase(gv_slice_of(type.data, form.len), form);
+    return client->steering != GV_STEERING_NONE && gv_api_get(client->api)->is_opaque &&
+           has_form(client);
 }
 
 enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes)

@@ -44,7 +44,7 @@ static bool is_unsupported(const struct gv_request *request)
     bool has_worker = false;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (request->plan.is_unlisted || gv_worker_serves(worker, request->plan.model)) {
+        if (gv_worker_serves(worker, request->plan.model)) {
             if (gv_continuation_allows(request, worker)) {
                 return false;
             }

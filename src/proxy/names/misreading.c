@@ -40,10 +40,25 @@ static bool would_resolve_odd_path(const struct gv_request *request, const struc
     return request->hides_odd_path || name.len == 0 || !gv_worker_serves(worker, name);
 }
 
+/* Only SGLang takes "base:adapter" and "lora_path". An engine of an unknown kind may be a gateway
+ * in front of it. The field can mean nothing else there, but "qwen3:32b" may be another model,
+ * which an engine with only one need not notice. */
+static bool would_serve_base(const struct gv_plan *plan, const struct gv_worker *worker)
+{
+    const struct gv_engine *engine = gv_engine_find(worker->runtime);
+    if (engine->adapter_ways != NULL || worker->model_count == 0 || worker->provider != NULL) {
+        return false;
+    }
+    bool is_known = engine != &gv_engine_openai && engine != gv_engine_find("");
+    return plan->named_adapter == GV_NAMED_AS_SUFFIX
+               ? !engine->checks_model_name && gv_worker_has_one_model(worker)
+               : plan->named_adapter == GV_NAMED_AS_FIELD && is_known;
+}
+
 bool gv_misreading_allows(const struct gv_request *request, const struct gv_worker *worker)
 {
     return !gv_misreading_is_possible(request) ||
-           !(would_resolve_odd_path(request, worker) ||
+           !(would_resolve_odd_path(request, worker) || would_serve_base(&request->plan, worker) ||
              gv_adapter_spelling_is_ignored(request, worker));
 }
 
@@ -77,6 +92,11 @@ enum gv_problem gv_misreading_check(struct gv_request *request)
                 ? "the request must be valid, and no further field or header may name a model by a "
                   "path"
                 : "a name that looks like a path must be one that /v1/models lists");
+        return GV_PROBLEM_NO_MODEL;
+    }
+    if (would_serve_base(&request->plan, misreader)) {
+        gv_request_set_detail(request, "only SGLang takes a LoRA adapter as \"base:adapter\" or in "
+                                       "lora_path");
         return GV_PROBLEM_NO_MODEL;
     }
     gv_request_set_detail(request,

@@ -1,7 +1,8 @@
 /*
  * misreading.h - keeps a request away from engines that would take its model for another one.
  *
- * Some paths of SGLang ignore LoRA adapters, and would respond with the base model.
+ * Some paths of SGLang ignore LoRA adapters, and would respond with the base model. So would other
+ * engines, for an adapter that is named in SGLang's ways.
  *
  * vLLM gives a name that it does not list to its LoRA resolvers, which read it as a path. An odd
  * one (gv_engine_is_odd_path()) would load any adapter on the host, or one adapter under countless
@@ -18,8 +19,7 @@
 static inline bool gv_misreading_is_possible(const struct gv_request *request)
 {
     return request->plan.names_odd_path || request->hides_odd_path ||
-           request->plan.named_adapter == GV_NAMED_AS_MODEL ||
-           request->plan.named_adapter == GV_NAMED_AS_SUFFIX;
+           request->plan.named_adapter != GV_NAMED_NO_ADAPTER;
 }
 
 bool gv_misreading_allows(const struct gv_request *request, const struct gv_worker *worker);

@@ -3,7 +3,6 @@
 
 #include "grapevine/api/model_fields.h"
 #include "grapevine/base/log.h"
-#include "grapevine/engines/engine.h"
 #include "grapevine/proxy/access/model_access.h"
 #include "grapevine/routing/workers/providers.h"
 #include "proxy/names/model_plans.h"
@@ -118,11 +117,6 @@ static enum gv_guarded_workers workers_for(const struct gv_request *request)
 static bool allows_worker(const struct gv_request *request, const struct gv_allowlist *list,
                           const struct gv_worker *worker)
 {
-    struct gv_slice adapter = gv_plan_passed_suffix(&request->plan);
-    if (adapter.len > 0 && gv_engine_find(worker->runtime)->adapter_ways != NULL &&
-        !gv_allowlist_matches(list, adapter, 0)) {
-        return false;
-    }
     return request->guard.workers == GV_GUARD_ALL_MODELS
                ? gv_model_access_allows_all(list, worker)
                : gv_model_access_allows_default(list, worker);

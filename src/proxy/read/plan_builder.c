@@ -141,12 +141,6 @@ static bool has_departed(const struct gv_proxy_shared *shared, struct gv_slice m
     return gv_departed_models_has(gv_registry_departed_models(shared->registry), model);
 }
 
-static bool passes_unknown(const struct gv_proxy_shared *shared)
-{
-    const char *unknown = shared->config->unknown_model;
-    return unknown != NULL && strcmp(unknown, "pass") == 0;
-}
-
 bool gv_plan_suspects_resolver(const struct gv_proxy_shared *shared)
 {
     return shared->activity != NULL &&
@@ -155,34 +149,31 @@ bool gv_plan_suspects_resolver(const struct gv_proxy_shared *shared)
 
 bool gv_plan_may_load_adapters(const struct gv_proxy_shared *shared)
 {
-    return gv_plan_suspects_resolver(shared) && passes_unknown(shared);
+    const char *unknown = shared->config->unknown_model;
+    return gv_plan_suspects_resolver(shared) && unknown != NULL && strcmp(unknown, "load") == 0;
 }
 
-/* Do all workers serve this one model and no other? The adapters of an engine that may load more do
- * not count, since it never takes an unknown name for one of them. */
-static bool is_only_model(const struct gv_proxy_shared *shared, const struct gv_registry_view *view,
-                          const char *model)
+/* Inside the node, GV_MODEL_UNKNOWN stands for every worker. As the name in a request it must not
+ * lead to one that is known to serve something else. */
+static bool is_placeholder(const struct gv_registry_view *view, struct gv_slice name)
 {
+    if (!gv_slice_is(name, GV_MODEL_UNKNOWN)) {
+        return false;
+    }
     for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        bool has_one = gv_worker_has_one_model(worker) ||
-                       (worker->model_count > 0 && gv_plan_may_load_adapters(shared) &&
-                        gv_engine_find(worker->runtime)->resolves_adapters);
-        if (is_in_use(worker) && (!has_one || strcmp(worker->models[0], model) != 0)) {
-            return false;
+        if (!gv_slice_is(name, gv_worker_first_model(&view->workers[i]))) {
+            return true;
         }
     }
-    return view->count > 0;
+    return false;
 }
 
 /* A name that no worker lists may still be served. Ollama takes "name" for "name:latest". SGLang
  * takes "base:adapter" for a LoRA adapter of the model `base`; both parts may contain colons, so
- * the longest base that is served counts. Where there is only one model, engines may accept any
- * name for it (--unknown-model). But a name is never taken to mean that one model if it belongs to
- * a model whose workers have recently gone, or if a rule mentions it. */
+ * the longest base that is served counts. Any other name stays as it is, although some engines
+ * would respond to it with their own model. So it reaches only workers that list no models. */
 static struct named_model resolve_model(const struct gv_proxy_shared *shared,
-                                        const struct gv_registry_view *view,
-                                        const struct gv_api_spec *api, struct gv_slice name)
+                                        const struct gv_registry_view *view, struct gv_slice name)
 {
     struct named_model as_listed = {.routed = name, .hashed = name};
     const struct gv_worker *listing = find_listing(view, name);
@@ -199,8 +190,6 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
         return (struct named_model){.routed = gv_slice_text(listed),
                                     .hashed = gv_slice_text(listed)};
     }
-    /* The engines of a catch-all model do not generate text, and so keep no KV cache. */
-    const char *catch_all = !api->is_cached ? gv_engines_find_catch_all_model(view) : NULL;
     for (size_t len = name.len; len > 0; len--) {
         struct gv_slice base = gv_slice_of(name.data, len);
         if (len < name.len && name.data[len] != ':') {
@@ -211,25 +200,13 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
             return (struct named_model){
                 .routed = base, .hashed = name, .is_adapter = gv_worker_has_adapter(listing, base)};
         }
-        if (has_departed(shared, base) || (gv_names_mention(view->names, base) &&
-                                           !has_unknown_models(view) && catch_all == NULL)) {
+        if (has_departed(shared, base) ||
+            (gv_names_mention(view->names, base) && !has_unknown_models(view))) {
             return (struct named_model){.routed = base, .hashed = name, .is_unlisted = true};
         }
     }
-    if (has_unknown_models(view)) {
-        return as_listed;
-    }
-    if (catch_all != NULL) {
-        name = gv_slice_text(catch_all);
-        return (struct named_model){.routed = name, .hashed = name, .is_unlisted = true};
-    }
-    bool passes = passes_unknown(shared);
-    const char *sole;
-    if (gv_engines_take_any_model(view) ||
-        (passes && find_default_model(view, &sole) && is_only_model(shared, view, sole))) {
-        return (struct named_model){.routed = gv_slice_of(NULL, 0), .is_unlisted = true};
-    }
-    return (struct named_model){.routed = name, .hashed = name, .is_unlisted = true};
+    as_listed.is_unlisted = !has_unknown_models(view);
+    return as_listed;
 }
 
 const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *shared,
@@ -401,12 +378,6 @@ struct gv_slice gv_plan_adapter_suffix(const struct gv_plan *plan)
     return suffix_of(gv_slice_text(has_both ? plan->whole_name : ""), plan->model);
 }
 
-struct gv_slice gv_plan_passed_suffix(const struct gv_plan *plan)
-{
-    const char *name = plan->whole_name != NULL && plan->model.len == 0 ? plan->whole_name : "";
-    return suffix_of(gv_slice_text(name), gv_slice_of(name, strcspn(name, ":")));
-}
-
 /* As in SGLang, an adapter in "model" takes precedence over "lora_path". */
 static void plan_adapter(struct gv_plan *plan, struct named_model model,
                          const struct gv_prompt *prompt)
@@ -447,7 +418,11 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
 {
     const struct gv_api_spec *spec = gv_api_get(api);
     const char *default_model = "";
-    struct named_model model = resolve_model(shared, view, spec, prompt->model);
+    struct named_model model = resolve_model(shared, view, prompt->model);
+    if (is_placeholder(view, model.routed)) {
+        *problem = GV_PROBLEM_NO_MODEL;
+        return GV_EINVAL;
+    }
     bool is_any_model = model.routed.len == 0 && !find_default_model(view, &default_model);
     const char *main_model =
         is_any_model && prompt->canonical.len > 0 ? gv_engines_find_main_model(view) : NULL;

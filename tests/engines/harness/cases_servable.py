@@ -152,7 +152,7 @@ def llama_sleeps(fleet: Fleet) -> str:
 def ollama_needs_no_flag(fleet: Fleet) -> str:
     for router in fleet.routers:
         expect(worker_of(router, fleet.engines[0])["runtime_type"] == "ollama", "it is not recognized")
-    with mesh(fleet.setup, [*as_workers(fleet.engines), "--unknown-model", "refuse"]) as (router,):
+    with mesh(fleet.setup, as_workers(fleet.engines)) as (router,):
         for name in (MODEL, f"{MODEL}:latest", MODEL.upper()):
             expect_answer(router, chat(HELLO, 4, model=name))
         expect(client.ask(router.port, CHAT, chat(HELLO, 4, model="other")).status == 404, "another name is served")

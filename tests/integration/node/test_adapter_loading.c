@@ -147,7 +147,6 @@ static void an_engine_without_a_resolver_is_seldom_asked_and_fails_no_request(vo
     gv_world_end(&world);
 }
 
-/* With a second model, an unknown name is not forwarded. */
 static void a_request_waits_for_a_slow_load_up_to_a_limit(void)
 {
     gv_world_init(&world, 1, ARGS(VLLM, "--model", "second"));
@@ -268,7 +267,7 @@ static void no_caller_makes_a_resolver_see_an_odd_path(void)
     for (int refuses = 0; refuses <= 1; refuses++) {
         gv_world_start_with(
             &world, 1, ARGS(VLLM, "--model", "/m", "--lora-resolver", ""),
-            ARGS(NODE, "--model-alias", "nick=/m", "--unknown-model", refuses ? "refuse" : "pass"));
+            ARGS(NODE, "--model-alias", "nick=/m", "--unknown-model", refuses ? "refuse" : "load"));
         for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
             for (size_t j = 0; j < sizeof names / sizeof names[0]; j++) {
                 char body[1024];
@@ -324,7 +323,8 @@ static void an_odd_path_goes_to_the_engines_that_list_it_or_have_no_resolver(voi
     }
     CU_ASSERT_EQUAL(count_copies("/data/a"), 1);
     gv_world_end(&world);
-    gv_world_start_with(&world, 1, ARGS("--kind", "llamacpp"), ARGS(NODE));
+    gv_world_start_with(&world, 1, ARGS("--kind", "llamacpp", "--model", "../models/a-0"),
+                        ARGS(NODE));
     CU_ASSERT_EQUAL(ask(0, "../models/a", 0), 200);
     gv_world_end(&world);
 }

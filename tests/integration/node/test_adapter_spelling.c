@@ -177,7 +177,7 @@ static void tenants_lists_and_limits_hold_for_every_spelling(void)
     gv_world_end(&world);
 }
 
-/* The engine lists only its base model, so unknown names are passed on. */
+/* SGLang would take the adapter behind any base. It lists only its base model here. */
 static void a_made_up_base_model_evades_no_list_and_no_limit(void)
 {
     gv_world_init(&world, 1, ARGS(SGLANG));
@@ -189,8 +189,9 @@ static void a_made_up_base_model_evades_no_list_and_no_limit(void)
                             ARGS("--tenant-api-keys", "acme:acme", "--tenant-models",
                                  "acme=m,acme-*", "--tenant-token-limit", "acme:acme-sql=1"));
     CU_ASSERT_EQUAL(ask_as("acme", COMPLETIONS, "\"model\":\"acme-x:lab-sql\"").status, 404);
+    CU_ASSERT_EQUAL(ask_as("acme", COMPLETIONS, "\"model\":\"acme-x:acme-sql\"").status, 404);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "adapter_requests"), 0);
-    CU_ASSERT_EQUAL(ask_as("acme", COMPLETIONS, "\"model\":\"acme-x:acme-sql\"").status, 200);
+    CU_ASSERT_EQUAL(ask_as("acme", COMPLETIONS, "\"model\":\"m:acme-sql\"").status, 200);
     CU_ASSERT_EQUAL(ask_as("acme", COMPLETIONS, "\"model\":\"m:acme-sql\"").status, 429);
     gv_world_end(&world);
 }

@@ -127,11 +127,11 @@ static void adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloa
     gv_world_end(&world);
 }
 
-static void unlisted_name_reaches_the_only_model_unless_that_is_refused(void)
+static void unlisted_name_reaches_the_only_model_only_through_an_alias(void)
 {
-    static const char *const refuse[] = {"--unknown-model", "refuse", NULL};
+    static const char *const alias[] = {"--model-alias", "*=mock-model", NULL};
     for (int i = 0; i < 2; i++) {
-        struct gv_world_node *node = gv_world_start(&world, 2, i == 0 ? NULL : refuse);
+        struct gv_world_node *node = gv_world_start(&world, 2, i == 0 ? alias : NULL);
         CU_ASSERT_EQUAL(chat(node, "default", 1), i == 0 ? 200 : 404);
         gv_world_end(&world);
     }
@@ -168,6 +168,6 @@ GV_SUITE("node/models", GV_CASE(every_adapter_of_an_engine_is_served_on_every_no
          GV_CASE(all_models_of_a_registration_reach_every_node),
          GV_CASE(a_model_gets_a_trie_only_after_an_engine_has_answered_for_it),
          GV_CASE(adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloaded),
-         GV_CASE(unlisted_name_reaches_the_only_model_unless_that_is_refused),
+         GV_CASE(unlisted_name_reaches_the_only_model_only_through_an_alias),
          GV_CASE(a_model_that_finds_all_tries_taken_is_served_and_raises_an_alarm),
          GV_CASE(metrics_have_no_control_character_of_a_models_name))

@@ -32,7 +32,8 @@ static void the_body_has_the_format_of_openai(void)
         gv_problem_body(GV_PROBLEM_NO_MODEL, GV_PROBLEM_CODES_0_2, "pool p, model m", &out), GV_OK);
     CU_ASSERT(gv_slice_is(gv_buf_slice(&out),
                           "{\"error\":{\"message\":\"no worker serves this model: pool p, model m; "
-                          "GET /v1/models lists those that are served\","
+                          "GET /v1/models lists those that are served; the router's "
+                          "--model-alias 'NAME=MODEL' adds a name, and '*=MODEL' all names\","
                           "\"type\":\"invalid_request_error\",\"code\":\"model_not_found\","
                           "\"param\":null},\"type\":\"error\"}"));
     gv_buf_deinit(&out);

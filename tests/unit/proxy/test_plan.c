@@ -380,34 +380,31 @@ static void lora_adapter_behind_a_colon_is_routed_by_its_base_model(void)
     teardown(&fixture);
 }
 
-static enum gv_problem decide_unlisted(struct fixture *fixture, char key[GV_KEY_MAX])
+static enum gv_problem decide_unlisted(struct fixture *fixture)
 {
     struct gv_plan plan;
     struct gv_decision decision;
     CU_ASSERT_EQUAL(make(fixture, &plan, GV_API_CHAT, CHAT("default", "hello")), GV_PROBLEM_NONE);
     enum gv_problem problem = decide(fixture, &plan, 0, NULL, 0, &decision);
-    snprintf(key, GV_KEY_MAX, "%s", plan.legs[0].key);
     gv_plan_deinit(&plan);
     return problem;
 }
 
-static void unlisted_model_is_passed_on_only_where_workers_serve_one_model(void)
+static void unlisted_model_is_refused_also_where_workers_serve_only_one(void)
 {
-    static char pass[] = "pass";
+    static char load[] = "load";
     static char refuse[] = "refuse";
     struct fixture fixture;
-    char key[GV_KEY_MAX];
     setup(&fixture);
     add(&fixture, "http://a:1", GV_POOL_REGULAR, "m");
     add(&fixture, "http://b:1", GV_POOL_REGULAR, "m");
     fixture.config.unknown_model = refuse;
-    CU_ASSERT_EQUAL(decide_unlisted(&fixture, key), GV_PROBLEM_NO_MODEL);
-    fixture.config.unknown_model = pass;
-    CU_ASSERT_EQUAL(decide_unlisted(&fixture, key), GV_PROBLEM_NONE);
-    CU_ASSERT_STRING_EQUAL(key, "regular::m"); /* no name that a client invents gets a trie */
+    CU_ASSERT_EQUAL(decide_unlisted(&fixture), GV_PROBLEM_NO_MODEL);
+    fixture.config.unknown_model = load;
+    CU_ASSERT_EQUAL(decide_unlisted(&fixture), GV_PROBLEM_NO_MODEL);
     drop_view(&fixture);
     add(&fixture, "http://c:1", GV_POOL_REGULAR, "other");
-    CU_ASSERT_EQUAL(decide_unlisted(&fixture, key), GV_PROBLEM_NO_MODEL);
+    CU_ASSERT_EQUAL(decide_unlisted(&fixture), GV_PROBLEM_NO_MODEL);
     teardown(&fixture);
 }
 
@@ -497,7 +494,7 @@ static void departed_model_is_unavailable_and_no_name_of_another(void)
 {
     for (enum gv_pool left = GV_POOL_REGULAR; left <= GV_POOL_PREFILL; left++) {
         for (enum gv_pool gone = GV_POOL_REGULAR; gone < GV_POOL_COUNT; gone++) {
-            ask_for_departed_model(left, gone, (char[]){"pass"});
+            ask_for_departed_model(left, gone, (char[]){"load"});
             ask_for_departed_model(left, gone, (char[]){"refuse"});
         }
     }
@@ -531,6 +528,6 @@ GV_SUITE("proxy/plan", GV_CASE(departed_model_is_unavailable_and_no_name_of_anot
          GV_CASE(request_without_a_model_uses_the_trie_key_of_the_only_model),
          GV_CASE(escaped_request_has_the_worker_and_the_fingerprints_of_the_plain_one),
          GV_CASE(lora_adapter_behind_a_colon_is_routed_by_its_base_model),
-         GV_CASE(unlisted_model_is_passed_on_only_where_workers_serve_one_model),
+         GV_CASE(unlisted_model_is_refused_also_where_workers_serve_only_one),
          GV_CASE(regular_worker_without_models_does_not_take_the_model_of_a_pair),
          GV_CASE(load_is_the_uncached_bytes_and_zero_for_decode))

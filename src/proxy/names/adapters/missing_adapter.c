@@ -26,12 +26,6 @@ static bool is_stranded_adapter(const struct gv_plan *plan, const struct gv_regi
     return is_stranded;
 }
 
-/* Is the name one that no worker lists, and that would be passed on to the only model? */
-static bool is_passed(const struct gv_plan *plan)
-{
-    return plan->model.len == 0 && plan->whole_name != NULL;
-}
-
 struct gv_slice gv_missing_adapter_find_name(const struct gv_request *request)
 {
     const struct gv_plan *plan = &request->plan;
@@ -39,13 +33,12 @@ struct gv_slice gv_missing_adapter_find_name(const struct gv_request *request)
         plan->names_odd_path) {
         return gv_slice_of(NULL, 0);
     }
-    return is_passed(plan) ? gv_slice_text(plan->whole_name) : plan->model;
+    return plan->model;
 }
 
 bool gv_missing_adapter_needs_load(const struct gv_request *request)
 {
     const struct gv_plan *plan = &request->plan;
     return gv_missing_adapter_find_name(request).len > 0 &&
-           (is_passed(plan) || gv_plan_lacks_model(plan) ||
-            is_stranded_adapter(plan, gv_proxy_view(request->proxy)));
+           (gv_plan_lacks_model(plan) || is_stranded_adapter(plan, gv_proxy_view(request->proxy)));
 }

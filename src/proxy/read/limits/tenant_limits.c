@@ -146,7 +146,6 @@ static void add_adapter_limits(const struct gv_request *request, struct gv_charg
     struct charging charging = {request, charge};
     struct gv_slice base = gv_adapter_spelling_find_base(request);
     struct gv_slice suffix = gv_plan_adapter_suffix(&request->plan);
-    suffix = suffix.len > 0 ? suffix : gv_plan_passed_suffix(&request->plan);
     (void)add_limits_of(&charging, base);
     (void)add_limits_of(&charging, suffix);
     if (request->prompt.has_more_models && request->body.len > 0 &&
