@@ -41,7 +41,7 @@ const failuresOf = async ({ engine, router }, api, script, { order = {}, more = 
     await control(engine, 'break', { at: 'event', events: count, ...order });
     const { events, isTorn } = await stream(router.url, api, more);
     try {
-      assert.ok(!isTorn, 'the connection was torn');
+      assert.equal(isTorn, events.some(isError), 'the transfer is aborted after an error, and only then');
       if (events.some(isError)) {
         checkFailed(api, events, undisturbed);
         failures.push(count);

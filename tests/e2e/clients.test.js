@@ -7,7 +7,7 @@ import { describe, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
 import { BIN, startEngine, startNodeFor } from './cluster.js';
 import { run, stop } from './programs.js';
-import { REQUESTS, STREAM_PATHS, addWorker, follow, send } from './requests.js';
+import { REQUESTS, STREAM_PATHS, addWorker, follow, send, textOfFailed } from './requests.js';
 import { sendJson, startOwnEngine } from './servers.js';
 import { APIS, PATHS, control, question } from './turns.js';
 import { until } from './until.js';
@@ -90,7 +90,7 @@ describe('a keep-alive', { concurrency: true }, () => {
       const client = follow(await send(node, path, { stream: true }, { headers: GO }));
       await until('two keep-alives behind output', () => /data:.*keep-alive.*keep-alive/s.test(client.text));
       answer.destroy();
-      assert.ok(await client.ended, path);
+      assert.equal(await client.ended, false, path);
       assert.match(client.text, /The response is incomplete/);
       assert.deepEqual(emptyEventsIn(client.text), []);
     }
@@ -143,7 +143,7 @@ describe('an error of the node', { concurrency: true }, () => {
     const node = await startEmptyNode(t, '--sse-keepalive-secs', '0.001');
     const typeFor = async (client) => {
       const headers = { 'x-llm-d-inference-ttl': '1s', ...client };
-      const text = await (await send(node, '/v1/messages', { stream: true }, { headers })).text();
+      const text = await textOfFailed(await send(node, '/v1/messages', { stream: true }, { headers }));
       return JSON.parse(/^event: error\ndata: (.*)/m.exec(text)[1]).error.type;
     };
     assert.deepEqual(await Promise.all([typeFor(VERCEL), typeFor({})]), ['overloaded_error', 'rate_limit_error']);

@@ -1,4 +1,4 @@
-// What users of the official SDKs see of a stream that is cut, and of a long prefill behind nginx.
+// What users of curl and the official SDKs see of a stream that is cut, and of a long prefill behind nginx.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { describe, test } from 'node:test';
@@ -7,7 +7,8 @@ import OpenAI from 'openai';
 import { startEngine, startReadyNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
-import { startServer } from './programs.js';
+import { run, startServer } from './programs.js';
+import { REQUESTS } from './requests.js';
 
 const model = 'mock-model';
 const messages = [{ role: 'user', content: 'Tell me a story about a vine.' }];
@@ -67,6 +68,26 @@ describe('the ends of a stream', { concurrency: true }, () => {
         });
       }
     }
+  });
+
+  test('curl prints the error of a stream that fails and exits with an error, in each API and version of HTTP', async (t) => {
+    // The engine dies, or fails when a keep-alive has already sent the status 200.
+    const setups = [[{ kind: 'close_mid_stream', after_bytes: 3000 }], [{ kind: 'hang_before_head' }, '--first-byte-timeout-secs', '0.5']];
+    await Promise.all(setups.map(async ([fault, ...flags]) => {
+      const { router, fail } = await startFaulty(t, '--disable-retries', '--disable-circuit-breaker', '--sse-keepalive-secs', '0.01', ...flags);
+      const ways = [['--http1.1', router.url], ['--http1.0', router.url], ['--http2-prior-knowledge', router.url],
+        ['--http1.1', await startNginx(t, router, '')], ['--http1.1', await startNginx(t, router, 'proxy_http_version 1.1;')]];
+      await fail({ ...fault, count: 0 });
+      await Promise.all(ways.map(async ([version, url]) => {
+        for (const [path, members] of Object.entries(REQUESTS)) {
+          const body = JSON.stringify({ model, ...members, max_tokens: 200, max_output_tokens: 200, stream: true });
+          const { code, out } = await run('curl', ['-sfN', version, '--json', body, url + path]);
+          const what = `${fault.kind} ${version} ${url}${path}: ${code} ${out.slice(-300)}`;
+          assert.match(out, /^data: .*"error"/m, what);
+          assert.ok([18, 56, 92].includes(code), what); // a partial transfer, a reset connection, a reset stream
+        }
+      }));
+    }));
   });
 
   // The timeout of nginx is 60 s by default. A router without keep-alives shows that it bites.

@@ -10,7 +10,7 @@ import { GRACEFUL, inMesh, needsReleases, releaseOf, startEngine, startMember, s
 import { certificateFor, makeFile } from './files.js';
 import { KEY, admin, flagsFor, startProvider, stateOf } from './providers.js';
 import { longChat } from './queues.js';
-import { STREAM_PATHS, send } from './requests.js';
+import { STREAM_PATHS, send, textOfFailed } from './requests.js';
 import { sendJson, startOwnEngine } from './servers.js';
 import { routes } from './tenancy.js';
 import { control } from './turns.js';
@@ -104,7 +104,7 @@ describe('a provider', { concurrency: 3 }, () => {
       const members = { stream: true, max_tokens: 30, max_output_tokens: 30 };
       assert.match((await ask(node, members, path)).text, /\[DONE\]|message_stop|response\.(completed|incomplete)/);
       await control(mock, 'break', { at: 'event', events: 8 });
-      assert.match((await ask(node, members, path)).text, /"message": ?"[^"]*provider/, path);
+      assert.match(await textOfFailed(await send(node, path, { model: 'cloud', ...members })), /"message": ?"[^"]*provider/, path);
     }
   });
 
@@ -259,7 +259,7 @@ describe('an error of a provider', { concurrency: 3 }, () => {
     assert.equal((await ask(node)).status, 504);
     provider.answer = (request, response) => response.writeHead(200, { 'content-type': 'text/event-stream' })
       .write('data: {"choices":[{"index":0,"delta":{"content":"a"}}]}\n\n');
-    assert.match((await ask(node, { stream: true })).text, /"error"/);
+    assert.match(await textOfFailed(await send(node, CHAT, { model: 'cloud', stream: true })), /"error"/);
     assert.deepEqual(provider.got.map(({ url }) => url), [CHAT, CHAT]);
   });
 

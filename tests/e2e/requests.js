@@ -37,6 +37,13 @@ export const follow = (response) => {
   return followed;
 };
 
+// The body of a stream that has failed, whose transfer must have been aborted.
+export const textOfFailed = async (response) => {
+  const followed = follow(response);
+  assert.equal(await followed.ended, false, `it has ended in good order: ${followed.text}`);
+  return followed.text;
+};
+
 export const addWorker = async (node, { url }) => {
   const response = await fetch(`${node.url}/workers`, { method: 'POST', body: JSON.stringify({ url }) });
   assert.ok(response.ok, await response.text());

@@ -1,12 +1,11 @@
 /*
  * test_stream_ends.c - the events that the router adds to a stream: those that keep it alive, and
- * the error that ends one that is cut. In each API and each version of HTTP.
+ * the error that comes before the abort of one that is cut. In each API and each version of HTTP.
  */
 #include "grapevine/api/answer_reader.h"
 #include "grapevine/base/prng.h"
 #include "support/h2_talk.h"
 #include "verdict_fixture.h"
-#include <errno.h>
 
 #define TEXT_BYTES 16384
 
@@ -66,7 +65,7 @@ static bool finish_call(struct call *call, char body[TEXT_BYTES])
     struct gv_reply reply = gv_talk_read(call->fd);
     CU_ASSERT_EQUAL(gv_test_count(reply.head, "X-Accel-Buffering: no"), 1);
     snprintf(body, TEXT_BYTES, "%s", reply.body);
-    bool has_ended = reply.status == 200 && (reply.whole || reply.is_cut);
+    bool has_ended = reply.status == 200 && reply.has_end;
     close(call->fd);
     return has_ended;
 }
@@ -120,7 +119,7 @@ static void stream_that_breaks_in_any_way_ends_with_an_error_behind_its_whole_ev
         bool is_halved = i >= 3 * CELLS && script.way != WAY_SIGTERM;
         script.lost_bytes = is_halved ? 3 + (int)gv_prng_below(&prng, 60) : 0;
         start_call(node, &script, i % CELLS, &call);
-        CU_ASSERT(finish_call(&call, body));
+        CU_ASSERT_FALSE(finish_call(&call, body));
         CU_ASSERT(is_cut(body, call.api, script.moment - (is_halved ? 2 : 1), "off"));
     }
     CU_ASSERT_STRING_EQUAL(logged(node, 0, "outcome"), "cut");
@@ -155,7 +154,7 @@ static void expect_all_cut(struct call calls[CELLS], const char *reason)
 {
     for (int i = 0; i < CELLS; i++) {
         char body[TEXT_BYTES];
-        CU_ASSERT(finish_call(&calls[i], body));
+        CU_ASSERT_FALSE(finish_call(&calls[i], body));
         CU_ASSERT(is_cut(body, calls[i].api, 2, reason));
     }
 }
@@ -202,17 +201,7 @@ static void stream_that_is_late_is_told_so(void)
     end_all();
 }
 
-static bool ends_in_a_reset(int fd)
-{
-    char bytes[TEXT_BYTES];
-    ssize_t len;
-    while ((len = gv_talk_recv(fd, bytes, sizeof bytes, 0)) > 0) {
-    }
-    bool is_reset = len < 0 && errno == ECONNRESET;
-    close(fd);
-    return is_reset;
-}
-
+/* The flag asked for what every node does now. */
 static void with_abort_cut_streams_the_connection_breaks_behind_the_error(void)
 {
     const char *const flags[] = {"--disable-retries", "--disable-circuit-breaker",
@@ -223,15 +212,7 @@ static void with_abort_cut_streams_the_connection_breaks_behind_the_error(void)
     await_two_words(calls);
     after_hold = WAY_CLOSE;
     is_held = false;
-    for (int i = 0; i < CELLS; i++) {
-        char body[TEXT_BYTES];
-        if (i / GV_ANSWERS_APIS == HTTP_1_0) {
-            CU_ASSERT(ends_in_a_reset(calls[i].fd));
-        } else {
-            CU_ASSERT_FALSE(finish_call(&calls[i], body));
-            CU_ASSERT(is_cut(body, calls[i].api, 2, "off"));
-        }
-    }
+    expect_all_cut(calls, "off");
     end_all();
 }
 
@@ -275,7 +256,7 @@ static void no_error_follows_the_last_event_another_error_or_a_part_of_an_event(
         enum gv_answers_end end = i < GV_ANSWERS_APIS ? GV_ANSWERS_WHOLE : GV_ANSWERS_ERROR;
         start_call(node, &(struct script){.moment = (int)end}, i % GV_ANSWERS_APIS, &call);
         (void)gv_answers_write(&(struct gv_answers_plan){call.api, true, true, 0, 2, end}, sent);
-        CU_ASSERT(finish_call(&call, body));
+        CU_ASSERT_EQUAL(finish_call(&call, body), (end == GV_ANSWERS_WHOLE));
         GV_ASSERT_LACKS(body, "incomplete");
         CU_ASSERT_STRING_EQUAL(body, sent);
     }

@@ -90,7 +90,7 @@ static void stream_that_was_kept_alive_ends_with_an_error_event_of_its_api(void)
                                                        .is_kept_alive = true,
                                                        .way = WAY_CLOSE,
                                                        .moment = 1}));
-        CU_ASSERT(reply.whole);
+        CU_ASSERT_FALSE(reply.has_end);
         GV_ASSERT_LACKS(reply.body, gv_fakes[0].url);
         GV_ASSERT_REPLY(reply, 200, events[i]);
         CU_ASSERT_STRING_EQUAL(logged(node, i, "outcome"), "upstream_closed");

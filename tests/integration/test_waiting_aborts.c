@@ -73,7 +73,8 @@ static void expect_end(int fd, int api, bool is_stream, bool has_head)
 {
     char text[1024];
     struct gv_reply reply = gv_talk_read(fd);
-    CU_ASSERT(reply.whole);
+    bool is_failed_stream = api >= GV_ANSWERS_MESSAGES && has_head;
+    CU_ASSERT_EQUAL(reply.has_end, !is_failed_stream);
     if (api >= GV_ANSWERS_MESSAGES) {
         GV_ASSERT_REPLY(reply, has_head ? 200 : 410, "an operator has aborted");
     } else if (is_stream) {
@@ -88,8 +89,10 @@ static void expect_end(int fd, int api, bool is_stream, bool has_head)
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT(has_abort_reason(reply.body));
     }
-    CU_ASSERT(gv_talk_send_text(fd, "GET /liveness HTTP/1.1\r\nHost: a\r\n\r\n"));
-    CU_ASSERT(gv_talk_read_until(fd, "HTTP/1.1 200", text, sizeof text));
+    if (!is_failed_stream) {
+        CU_ASSERT(gv_talk_send_text(fd, "GET /liveness HTTP/1.1\r\nHost: a\r\n\r\n"));
+        CU_ASSERT(gv_talk_read_until(fd, "HTTP/1.1 200", text, sizeof text));
+    }
     close(fd);
 }
 

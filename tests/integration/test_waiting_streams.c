@@ -25,7 +25,6 @@ static void expect_head(const struct gv_reply *reply)
 {
     char value[64];
     CU_ASSERT_EQUAL(reply->status, 200);
-    CU_ASSERT(reply->whole);
     GV_ASSERT_HEADER(reply, "content-type", "text/event-stream; charset=utf-8");
     GV_ASSERT_HEADER(reply, "x-accel-buffering", "no");
     GV_ASSERT_HEADER(reply, "x-request-id", "mine");
@@ -78,6 +77,7 @@ static void stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_
         deeds[api + 1] = DEED_ANSWER;
         struct gv_reply reply = gv_talk_read(fds[api]);
         expect_head(&reply);
+        CU_ASSERT(reply.whole);
         (void)gv_answers_write(&(struct gv_answers_plan){(enum gv_answers_api)api, true, true, 0,
                                                          WORDS, GV_ANSWERS_WHOLE},
                                wanted);
@@ -91,6 +91,7 @@ static void expect_error(int fd, int api, const char *type, const char *text)
 {
     struct gv_reply reply = gv_talk_read(fd);
     expect_head(&reply);
+    CU_ASSERT_FALSE(reply.has_end);
     const char *event = skip_beats(reply.body, api);
     const char *start = api >= GV_ANSWERS_MESSAGES ? "event: error\ndata: {\"type\":\"error\""
                                                    : "data: {\"error\":{";
@@ -100,10 +101,9 @@ static void expect_error(int fd, int api, const char *type, const char *text)
 }
 
 /* The tick sends the event that is due before it looks at the time limit. */
-static void refusal_after_the_head_is_an_error_event_and_the_connection_goes_on(void)
+static void refusal_after_the_head_is_an_error_event_and_an_abort(void)
 {
     int fds[GV_ANSWERS_APIS];
-    char text[TEXT_BYTES];
     begin();
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
         fds[api] = POST(.user = api + 1, .api = (enum gv_answers_api)api, .is_stream = true,
@@ -111,8 +111,6 @@ static void refusal_after_the_head_is_an_error_event_and_the_connection_goes_on(
     }
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
         expect_error(fds[api], api, "rate_limit_error", "try again in 59 s");
-        CU_ASSERT(gv_talk_send_text(fds[api], "GET /liveness HTTP/1.1\r\nHost: a\r\n\r\n"));
-        CU_ASSERT(gv_talk_read_until(fds[api], "HTTP/1.1 200", text, sizeof text));
         close(fds[api]);
     }
     stop();
@@ -252,7 +250,7 @@ static void first_event_ends_the_prefill_that_others_wait_for(void)
 
 GV_SUITE("integration/waiting_streams",
          GV_CASE(stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_engines),
-         GV_CASE(refusal_after_the_head_is_an_error_event_and_the_connection_goes_on),
+         GV_CASE(refusal_after_the_head_is_an_error_event_and_an_abort),
          GV_CASE(engines_400_after_the_head_is_an_error_event),
          GV_CASE(streams_of_http2_and_http10_are_kept_alive_and_retried),
          GV_CASE(clients_without_an_sdk_get_blank_lines_in_place_of_comments),

@@ -79,6 +79,7 @@ export const send = async (connections, url, request) => {
   const pieces = [];
   let isOver = false;
   let timer;
+  let body;
   try {
     const { upload, response, leave, halfClose, isCut } = PROTOCOLS[request.protocol].open(connections, url, request);
     const asLeaving = (action) => () => {
@@ -95,7 +96,8 @@ export const send = async (connections, url, request) => {
     if (manner.sendsHalf) upload.write(request.bytes.subarray(0, request.bytes.length >> 1), onWritten);
     else upload.end(request.bytes, onWritten);
 
-    const { body, ...head } = await response;
+    const { body: opened, ...head } = await response;
+    body = opened;
     Object.assign(result, head);
     for await (const piece of body) {
       pieces.push(piece);
@@ -104,6 +106,8 @@ export const send = async (connections, url, request) => {
     if (isCut?.()) result.failure = 'the stream was reset';
   } catch (error) {
     result.failure = error.code ?? error.message;
+    // The iterator drops what had arrived before an abort while the client was pausing.
+    for (let piece; !result.hasLeft && (piece = body?.read());) pieces.push(piece);
   }
   isOver = true;
   clearTimeout(timer);

@@ -151,6 +151,7 @@ struct input {
     char *data; /* owned, NUL-terminated */
     size_t len;
     size_t capacity; /* doubles when needed: some tests read many MiB, also under sanitizers */
+    bool is_reset;
     bool ended;
 };
 
@@ -170,6 +171,7 @@ static bool read_more(struct input *input)
     if (got <= 0) {
         data[input->len] = '\0';
         input->ended = true;
+        input->is_reset = got < 0 && errno == ECONNRESET;
         return false;
     }
     input->len += (size_t)got;
@@ -231,7 +233,7 @@ static void read_plain(struct input *input, size_t at, struct gv_reply *reply)
     } else {
         while (read_more(input)) {
         }
-        reply->whole = true;
+        reply->whole = !input->is_reset;
         reply->body_len = input->len - at;
     }
     free(reply->body);
@@ -262,7 +264,8 @@ static void read_response(int fd, struct gv_reply *reply)
         read_plain(&input, at, reply);
     }
     /* Releases up to 0.4.0 say "The answer is incomplete". */
-    reply->is_cut = reply->whole && strstr(reply->body, " is incomplete: ") != NULL;
+    reply->is_cut = strstr(reply->body, " is incomplete: ") != NULL;
+    reply->has_end = reply->whole;
     reply->whole = reply->whole && !reply->is_cut;
     free(input.data);
 }

@@ -17,7 +17,8 @@ struct gv_reply {
     char *body;      /* NUL-terminated, chunks are joined; "": none */
     size_t body_len; /* bytes */
     bool whole;      /* the message is complete according to its framing, and is not `is_cut` */
-    bool is_cut; /* it has ended in good order, behind the error event of a stream that is cut */
+    bool has_end;    /* it is complete according to its framing */
+    bool is_cut;     /* it has the error event of a stream that is cut */
     struct gv_reply_texts *texts; /* This owns `head` and `body`. */
 };
 

@@ -28,7 +28,7 @@ EXAMPLE = """```json
 
 """
 OTHERS = """An error without that header is usually the engine's own, passed on as it was sent. A stream that has begun
-has the status 200 and [ends with an error event](../features/failover.md); `gv_stream_cuts_total` in
+has the status 200 and [ends with an error event and an abort](../features/failover.md); `gv_stream_cuts_total` in
 [metrics.md](metrics.md) lists the reasons."""
 RENAMED = """Some codes have had the names of SMG since version 0.2.0. The name of version 0.1.0 stands in brackets:
 logs and metrics always use it, and clients get it from a node with `--error-codes 0.1`."""

@@ -86,7 +86,35 @@ void gv_client_cut(struct gv_client *client)
 {
     if (client->state != GV_CLIENT_CLOSED) {
         gv_client_move(client, GV_CLIENT_LINGERING);
+        client->abort_at_ms = 0;
         client->protocol->cut(client);
+    }
+}
+
+/* A stream has no length, so for HTTP/1.0 it ends with the connection. */
+static void abort_now(struct gv_client *client)
+{
+    if (gv_client_protocol(client) == GV_ACCESS_HTTP_1_0) {
+        gv_client_reset(client);
+    } else {
+        gv_client_cut(client);
+    }
+}
+
+void gv_client_abort(struct gv_client *client)
+{
+    if (client->proxy->closing) { /* no tick follows */
+        abort_now(client);
+    } else if (client->state != GV_CLIENT_CLOSED) {
+        gv_client_move(client, GV_CLIENT_LINGERING);
+        client->abort_at_ms = client->since_ms + GV_CLIENT_ABORT_DELAY_MS;
+    }
+}
+
+void gv_client_tick_abort(struct gv_client *client, uint64_t now_ms)
+{
+    if (client->abort_at_ms > 0 && now_ms >= client->abort_at_ms) {
+        abort_now(client);
     }
 }
 

@@ -42,6 +42,11 @@
  * Beyond: New streams are reset. */
 #define GV_HTTP2_UNREAD_BYTES_MAX (64u * 1024 * 1024)
 
+/* Limit of responses, in ms: The time that a client has to read the error event of a failed stream.
+ * Beyond: The transfer is aborted, and some clients and proxies then drop what they have not
+ * read. */
+#define GV_CLIENT_ABORT_DELAY_MS 200u
+
 struct gv_client;
 struct gv_client_connection;
 struct gv_pending_call;
@@ -138,6 +143,7 @@ struct gv_client {
     enum gv_problem request_problem; /* why the request that arrives is refused; NONE: it is not */
     const char *problem_detail; /* static: explains request_problem to the client; may be NULL */
     uint64_t since_ms;          /* when the state began, or a request head last progressed */
+    uint64_t abort_at_ms;       /* see gv_client_abort(); 0: no abort is due */
     uint64_t started_us;        /* when the last byte of the request arrived */
     char request_id[GV_REQUEST_ID_BYTES];
     bool asks_description; /* the path makes an engine describe itself, see description.h */
@@ -244,6 +250,13 @@ void gv_client_cut(struct gv_client *client);
 /** The same for a response that is delimited by the end of the connection: only a reset tells the
  * client that it is incomplete. */
 void gv_client_reset(struct gv_client *client);
+
+/** The stream has ended in an error event. Cut or reset it, as its framing requires, after
+ * GV_CLIENT_ABORT_DELAY_MS. */
+void gv_client_abort(struct gv_client *client);
+
+/** Carry out such an abort if it is due. */
+void gv_client_tick_abort(struct gv_client *client, uint64_t now_ms);
 
 /** Must this connection end with the current response? */
 bool gv_client_must_close(const struct gv_client *client);

@@ -142,6 +142,7 @@ static bool is_body_late(const struct gv_client *client, uint64_t now_ms)
 void gv_client_tick(struct gv_client *client, uint64_t now_ms)
 {
     if (client->state != GV_CLIENT_READING && client->state != GV_CLIENT_BUSY) {
+        gv_client_tick_abort(client, now_ms);
         return;
     }
     if (is_body_late(client, now_ms)) {

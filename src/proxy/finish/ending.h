@@ -2,9 +2,9 @@
  * ending.h - sends the last part of a response: the end of the answer, an error, or the notice that
  * the answer is cut. Then it keeps or closes the client's connection.
  *
- * A stream of events that is cut gets an error event, and its HTTP response ends normally. That is
- * impossible for other responses, and for a stream whose client has got only a part of an event. In
- * these cases the connection is broken off, so that the client notices the cut. One thread.
+ * A response that fails after its head has said 200 never ends normally: its transfer is aborted,
+ * which every HTTP client notices. A stream of events first gets an error event with the reason,
+ * unless its client has got only a part of an event. One thread.
  */
 #ifndef GV_PROXY_ENDING_H
 #define GV_PROXY_ENDING_H
@@ -15,6 +15,7 @@ enum gv_ending_kind {
     GV_ENDING_GONE = 0, /* the connection has ended or is being ended by other code */
     GV_ENDING_KEEP,     /* the response has ended, and another request may follow */
     GV_ENDING_CLOSE,    /* the response has ended, and the connection is closed after it */
+    GV_ENDING_ABORT,    /* the stream has ended in an error event; see gv_client_abort() */
     GV_ENDING_CUT,      /* the response is incomplete; see gv_client_cut() */
     GV_ENDING_RESET     /* it is incomplete and has no framing; see gv_client_reset() */
 };

@@ -211,7 +211,6 @@ void gv_relay_problem(struct gv_request *request, enum gv_problem problem)
     }
     send_as_event(request, gv_problem_status(problem), gv_buf_slice(&body));
     gv_buf_deinit(&body);
-    gv_relay_end(request);
 }
 
 bool gv_relay_can_add_event(const struct gv_request *request)
@@ -232,11 +231,7 @@ bool gv_relay_cut(struct gv_request *request, enum gv_cut_reason reason)
         relay->has_error = true;
     }
     gv_buf_deinit(&events);
-    if (!relay->has_error || request->proxy->shared->config->abort_cut_streams) {
-        return false;
-    }
-    gv_relay_end(request);
-    return true;
+    return relay->has_error;
 }
 
 void gv_relay_start(struct gv_request *request, struct gv_slice first)
@@ -253,14 +248,10 @@ void gv_relay_start(struct gv_request *request, struct gv_slice first)
 void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered)
 {
     struct gv_slice body;
-    bool was_started = request->relay.started;
     if (gv_filters_whole(&request->filters, request, buffered, &body)) {
         start(request, false, body);
     } else {
         gv_client_close(request->client);
-    }
-    if (was_started) {
-        gv_relay_end(request);
     }
 }
 

@@ -56,7 +56,7 @@ void gv_relay_own_event(struct gv_request *request, struct gv_slice event);
  * stream, else JSON. The client must not have any output yet. */
 void gv_relay_own_answer(struct gv_request *request, struct gv_slice body);
 
-/** End a stream with `problem` as an error event. This is for a client that has got a head with a
+/** Send `problem` as the last event of a stream. This is for a client that has got a head with a
  * keep-alive event, but no output. */
 void gv_relay_problem(struct gv_request *request, enum gv_problem problem);
 
@@ -64,12 +64,12 @@ void gv_relay_problem(struct gv_request *request, enum gv_problem problem);
  * events and has had no error. */
 bool gv_relay_can_add_event(const struct gv_request *request);
 
-/** Send an error event which says that the answer is cut for `reason`, and end the response.
- * Returns false if no event can be sent, or if the node is configured to abort cut streams. The
- * response has not ended then, and the caller must break the connection off. */
+/** Send an error event which says that the answer is cut for `reason`. Returns whether the stream
+ * now ends in an error event. */
 bool gv_relay_cut(struct gv_request *request, enum gv_cut_reason reason);
 
-/** Send a whole response of an earlier attempt, through the filters. */
+/** Send a whole response of an earlier attempt, through the filters. If the client had a head
+ * before, the caller must end the response. */
 void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered);
 
 void gv_relay_body(struct gv_request *request, struct gv_slice bytes);

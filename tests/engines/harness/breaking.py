@@ -58,6 +58,7 @@ class Trial:
     plan: Plan
     stream: bytes = b""
     fault: str = ""  # of HTTP
+    is_aborted: bool = False
     ways: list[str] = field(default_factory=list)  # from the router's log
     cut: str = ""
 
@@ -76,6 +77,7 @@ class Trial:
         """It equals `whole`, or is a beginning of it and an error with a documented reason. Else the test fails."""
         expect(not self.fault, self.fault)
         said = streams.read(self.path, self.stream, self.engine)
+        expect(self.is_aborted == (said.error is not None), f"aborted: {self.is_aborted}, with the error {said.error}")
         if said.error is None:
             is_right = said == whole or (parser_varies and self.differs_by_its_parser(said, whole))
             if not is_right and parser_varies:
@@ -149,7 +151,7 @@ class Breaker:
             try:
                 trial.stream = response.read()
             except http.client.IncompleteRead as torn:
-                trial.stream, trial.fault = torn.partial, "the connection is torn"
+                trial.stream, trial.is_aborted = torn.partial, True
         if response.status != 200:
             trial.fault = f"status {response.status}: {trial.stream[:300]!r}"
         self.router.program.log.with_name(f"{name}.sse").write_bytes(trial.stream)

@@ -74,6 +74,18 @@ def request(
     return connection
 
 
+def lines_of(response: http.client.HTTPResponse) -> Iterator[bytes]:
+    """A router aborts a stream behind its error event. Any other abort raises IncompleteRead."""
+    has_error = False
+    try:
+        for line in response:
+            has_error = has_error or b'"error"' in line
+            yield line
+    except http.client.IncompleteRead:
+        if not has_error:
+            raise
+
+
 def ask(
     port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S, key: str = "", *, rank: int | None = None
 ) -> Answer:
@@ -84,7 +96,7 @@ def ask(
         response = connection.getresponse()
         headers = {name.lower(): value for name, value in response.getheaders()}
         content, times = b"", []
-        for line in response:
+        for line in lines_of(response):
             content += line
             if line.startswith(b"data: {"):
                 times.append(time.monotonic() - began)
@@ -99,7 +111,7 @@ class Stream:
     def __init__(self, port: int, path: str, body: dict[str, Any]) -> None:
         self.connection = request(port, path, body | {"stream": True})
         self.response = self.connection.getresponse()
-        self.lines: Iterator[bytes] = iter(self.response)
+        self.lines: Iterator[bytes] = lines_of(self.response)
 
     def __enter__(self) -> Stream:
         return self

@@ -151,10 +151,11 @@ const checkBeginning = (request, events, reference) => {
 const countPieces = (request, events) =>
   events.filter((event) => Object.values(APIS[request.api].saidIn([event])).some(Boolean)).length;
 
-// Only the client itself and the end of the node may break a connection. A node that stops in order finishes what it
-// has begun to answer.
+// Only the client itself, the end of the node, and the abort behind an error event may break a connection. A node that
+// stops in order finishes what it has begun to answer.
 const judgeFailure = (result, run) => {
   if (result.hasLeft) return 'left';
+  if (result.status === 200 && eventsIn(result.text, false).some(isError)) return 'aborted';
   assert.ok(run.endedBy === 'SIGKILL' || (run.endedBy && !result.status), `the connection broke: ${result.failure}`);
   return 'node gone';
 };
@@ -177,6 +178,7 @@ export const judgeAnswer = async (soak, request, result, run) => {
   const errorAt = all.findIndex(isError);
   const events = errorAt < 0 ? all : all.slice(0, errorAt);
   const ending = errorAt < 0 ? failure ?? 'exact' : judgeErrorEvents(request, all.slice(errorAt));
+  assert.ok(failure || errorAt < 0 || (events.length === 0 && !ending.startsWith('cut')), 'a stream that failed has ended in good order');
   if (events.length === 0 && ending !== 'exact') return { ending, pieceCount: 0 };
 
   assert.ok(!request.dueCode, `it was answered, though ${request.dueCode} was due`);

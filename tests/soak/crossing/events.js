@@ -16,7 +16,7 @@ export const TIMES = {
   sse_keepalive_secs: 0.3,
 };
 
-const CHANGES = [{ policy: 'round_robin' }, { policy: 'cache_aware' }, { stream_usage: 'all' }, { abort_cut_streams: true }, {}];
+const CHANGES = [{ policy: 'round_robin' }, { policy: 'cache_aware' }, { stream_usage: 'all' }, {}];
 
 const idOf = async (node, { url }) => (await node.admin('GET', '/workers')).workers.find((worker) => worker.url === url).id;
 const oneOfEach = (relays, random) => [...new Map(random.shuffled(relays).map((relay) => [relay.engine, relay])).values()];

@@ -86,6 +86,8 @@ export const checkNext = ({ request, result: { next }, hasLeft, run }) => {
 export const checkLine = ({ lines, ending, result, request }) => {
   assert.ok(lines.length === 1 || (lines.length === 0 && !result.status), `it has ${lines.length} access lines`);
   if (request.route.api === 'own' || lines.length === 0) return;
-  if (ending === 'error event') assert.notEqual(lines[0].outcome, 'ok');
+  const isCut = Buffer.concat(result.pieces ?? []).includes('The response is incomplete: ');
+  if (isCut && ending !== 'left') assert.equal(ending, 'torn', 'a stream that was cut has ended in good order');
+  if (isCut || ending === 'error event') assert.notEqual(lines[0].outcome, 'ok');
   if (result.status && ending !== 'left') assert.equal(lines[0].status, result.status);
 };
