@@ -115,6 +115,11 @@ export const requestOf = (seed, number, fixed = {}) => {
   request.name ??= names ? random.oneOf(names) : random.nameIn(NAMES);
   request.path = path;
   request.body = { ...bodyOf(random, seed), ...request.members, model: request.name };
+  // A stream with a seed fails over only by a replay.
+  if (number % 7 === 0 && request.body.stream) {
+    if (request.body.sampling_params) request.body.sampling_params.sampling_seed = number;
+    else request.body.seed = number;
+  }
   if (request.api === 'generate' && request.caller === 'acme') request.body.lora_path = `lora-${number % 4}`;
   if (!CALLERS[request.caller].mayLeave) request.body = markedPrivate(request.body);
   request.text = (random.chance(0.005) ? ' '.repeat(LARGE_BODY_BYTES) : '') + JSON.stringify(request.body);

@@ -26,6 +26,7 @@ struct gv_continued_body {
     bool wants_usage;          /* the request asks for a final event with the token counts */
     bool wants_store;          /* the request lets the engine store the response */
     bool is_greedy;            /* the temperature is 0, so a replay should give the same answer */
+    bool is_seeded; /* it has a seed, so only a replay gives the answer that it asks for */
     /* The model's tokens cannot be rebuilt from the client's events, because the request hides the
      * reasoning or changes how the chat template ends the prompt. */
     bool has_unseen_tokens;

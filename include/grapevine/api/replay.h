@@ -12,13 +12,16 @@
 
 /* In a zeroed struct replay is off, and all output of the worker counts as new. */
 struct gv_replay {
-    /* Owned: the client's output. The four slices below are its parts not yet repeated. */
+    /* Owned: the client's output. The five slices below are its parts not yet repeated. */
     struct gv_buf known;
     struct gv_slice reasoning;
     struct gv_slice text;
+    struct gv_slice ids;       /* in the format of gv_transcript.ids */
     struct gv_slice calls;     /* in the format of gv_transcript.calls */
     struct gv_slice arguments; /* the rest of the current call's arguments */
-    uint64_t call_key;         /* identifies the worker's current call; 0: it has begun none */
+    struct gv_slice all_text;  /* `text` and `ids` as they were at first */
+    struct gv_slice all_ids;
+    uint64_t call_key; /* identifies the worker's current call; 0: it has begun none */
     uint32_t calls_left;
     bool is_on;
     bool is_in_known_call; /* the client already has the worker's current call */
@@ -43,6 +46,12 @@ bool gv_replay_is_behind(const struct gv_replay *replay);
 /** Remove the repeated part from the start of the event's reasoning and text. Returns false if they
  * differ from what the client has. */
 bool gv_replay_skip_text(struct gv_replay *replay, struct gv_stream_event *event);
+
+/** The same for token ids, which are separated by commas. */
+bool gv_replay_skip_ids(struct gv_replay *replay, struct gv_slice *ids);
+
+/** Expect all text and token ids again, for an event that repeats the whole answer so far. */
+void gv_replay_rewind(struct gv_replay *replay);
 
 /** Compare the next piece of a tool call with the calls that the client has. */
 enum gv_replay_result gv_replay_skip_call(struct gv_replay *replay,

@@ -48,6 +48,28 @@ static void read_base(struct gv_continued_body *continued)
     continued->has_unseen_tokens = gv_slice_is(shows_reasoning, "false");
 }
 
+/* Return the JSON object that holds the token limits. */
+static struct gv_slice limits_of(const struct gv_continued_body *continued)
+{
+    const char *inside = continued->format->limits.inside;
+    struct gv_slice options = gv_buf_slice(&continued->options);
+    struct gv_slice object = gv_slice_text("{}");
+    if (inside == NULL) {
+        return options;
+    }
+    (void)gv_splice_find_set(options, inside, &object);
+    return object;
+}
+
+/* SGLang's /generate has the seed beside the token limits. To vLLM and llama.cpp, -1 means none. */
+static bool has_seed(const struct gv_continued_body *continued)
+{
+    struct gv_slice seed;
+    bool is_set = gv_splice_find_set(gv_buf_slice(&continued->base), "seed", &seed) ||
+                  gv_splice_find_set(limits_of(continued), "sampling_seed", &seed);
+    return is_set && !gv_slice_is(seed, "-1");
+}
+
 enum gv_cut_reason gv_continued_body_init(struct gv_continued_body *continued, enum gv_api api,
                                           struct gv_buf *body, struct gv_slice options)
 {
@@ -62,6 +84,7 @@ enum gv_cut_reason gv_continued_body_init(struct gv_continued_body *continued, e
     if (err == GV_OK && format->probing != NULL) {
         read_base(continued);
     }
+    continued->is_seeded = err == GV_OK && has_seed(continued);
     continued->obstacle = err == GV_OK ? format->judge(continued) : gv_cut_reason_of(err);
     return continued->obstacle;
 }
@@ -73,19 +96,6 @@ void gv_continued_body_deinit(struct gv_continued_body *continued)
 }
 
 /* ---- limits on tokens ---- */
-
-/* Return the JSON object that holds the token limits. */
-static struct gv_slice limits_of(const struct gv_continued_body *continued)
-{
-    const char *inside = continued->format->limits.inside;
-    struct gv_slice options = gv_buf_slice(&continued->options);
-    struct gv_slice object = gv_slice_text("{}");
-    if (inside == NULL) {
-        return options;
-    }
-    (void)gv_splice_find_set(options, inside, &object);
-    return object;
-}
 
 /* The most tokens that the answer may have, which has `made`; UINT64_MAX: there is no limit. A
  * default that the answer has already passed is not that of its engine. */

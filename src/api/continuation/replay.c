@@ -1,23 +1,32 @@
 /* replay.c - see replay.h. */
 #include "grapevine/api/replay.h"
 
+#include "grapevine/base/text.h"
 #include "grapevine/http/splice.h"
 
 enum gv_err gv_replay_init(struct gv_replay *replay, const struct gv_transcript *transcript)
 {
     *replay = (struct gv_replay){.calls_left = transcript->call_count, .is_on = true};
     gv_buf_init(&replay->known, GV_MEM_BUFFER, SIZE_MAX / 2);
-    const struct gv_slice parts[] = {gv_buf_slice(&transcript->reasoning),
-                                     gv_buf_slice(&transcript->text),
-                                     gv_buf_slice(&transcript->calls)};
+    const struct gv_slice parts[] = {
+        gv_buf_slice(&transcript->reasoning), gv_buf_slice(&transcript->text),
+        gv_buf_slice(&transcript->calls), gv_buf_slice(&transcript->ids)};
     enum gv_err err = gv_splice_append(parts, sizeof parts / sizeof parts[0], &replay->known);
     if (err == GV_OK) {
         const uint8_t *known = gv_buf_slice(&replay->known).data;
         replay->reasoning = gv_slice_of(known, parts[0].len);
-        replay->text = gv_slice_of(known + parts[0].len, parts[1].len);
+        replay->all_text = gv_slice_of(known + parts[0].len, parts[1].len);
         replay->calls = gv_slice_of(known + parts[0].len + parts[1].len, parts[2].len);
+        replay->all_ids = gv_slice_of(replay->calls.data + parts[2].len, parts[3].len);
+        gv_replay_rewind(replay);
     }
     return err;
+}
+
+void gv_replay_rewind(struct gv_replay *replay)
+{
+    replay->text = replay->all_text;
+    replay->ids = replay->all_ids;
 }
 
 void gv_replay_deinit(struct gv_replay *replay)
@@ -28,8 +37,9 @@ void gv_replay_deinit(struct gv_replay *replay)
 
 bool gv_replay_is_behind(const struct gv_replay *replay)
 {
-    return replay->is_on && (replay->reasoning.len > 0 || replay->text.len > 0 ||
-                             replay->arguments.len > 0 || replay->calls_left > 0);
+    return replay->is_on &&
+           (replay->reasoning.len > 0 || replay->text.len > 0 || replay->ids.len > 0 ||
+            replay->arguments.len > 0 || replay->calls_left > 0);
 }
 
 /* Advance both slices by the length of the shorter one. Returns whether these bytes were equal. */
@@ -62,6 +72,17 @@ bool gv_replay_skip_text(struct gv_replay *replay, struct gv_stream_event *event
     }
     return skip_same(&replay->reasoning, &event->reasoning) &&
            (event->reasoning.len + event->text.len == 0 || !gv_replay_is_behind(replay));
+}
+
+bool gv_replay_skip_ids(struct gv_replay *replay, struct gv_slice *ids)
+{
+    while (replay->ids.len > 0 && ids->len > 0) {
+        if (!gv_slice_equal(gv_splice_trim(gv_text_take_until(&replay->ids, ',')),
+                            gv_splice_trim(gv_text_take_until(ids, ',')))) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Move to the client's next call. Returns false unless it has the `name` that the worker calls. */

@@ -54,8 +54,13 @@ unsigned gv_resume_methods_find(const struct gv_continued_body *continued,
                                 const struct gv_abilities *abilities)
 {
     enum gv_cut_reason obstacle = continued->obstacle;
+    /* The next engine would draw the seed's first numbers for the middle of the answer. After the
+     * finish reason it only counts tokens. */
+    bool needs_replay = continued->is_seeded && !transcript->has_finish;
     if (continued->format->probing == NULL) {
-        return obstacle == GV_CUT_NONE ? GV_RESUME_BIT(GV_RESUME_TEXT) : 0;
+        return obstacle != GV_CUT_NONE
+                   ? 0
+                   : GV_RESUME_BIT(needs_replay ? GV_RESUME_REPLAY : GV_RESUME_TEXT);
     }
     if (obstacle != GV_CUT_NONE && obstacle != GV_CUT_STRUCTURED && obstacle != GV_CUT_PROMPT) {
         return 0;
@@ -66,9 +71,10 @@ unsigned gv_resume_methods_find(const struct gv_continued_body *continued,
     abilities = abilities != NULL ? abilities : &any_engine;
     bool is_stored =
         continued->wants_store && !abilities->stores_nothing && !abilities->reveals_store;
-    bool goes_on = obstacle == GV_CUT_NONE && !transcript->has_output_after_call && !is_stored;
+    bool goes_on = obstacle == GV_CUT_NONE && !transcript->has_output_after_call && !is_stored &&
+                   !needs_replay;
     return (goes_on ? find_appending_methods(continued, transcript, abilities) : 0) |
-           (continued->is_greedy ? GV_RESUME_BIT(GV_RESUME_REPLAY) : 0);
+           (continued->is_greedy || continued->is_seeded ? GV_RESUME_BIT(GV_RESUME_REPLAY) : 0);
 }
 
 /* Text is preferred because it needs the fewest questions, except with reasoning, which templates

@@ -82,9 +82,7 @@ enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
     if (err != GV_OK || !is_replay || plan->is_over) {
         return err == GV_OK ? copy_known(resumed, transcript, plan->method) : err;
     }
-    bool has_output = transcript->text.len > 0 || transcript->ids.len > 0;
-    return transcript->may_repeat && has_output ? GV_EINVAL
-                                                : gv_replay_init(&resumed->replay, transcript);
+    return gv_replay_init(&resumed->replay, transcript);
 }
 
 void gv_resumed_stream_deinit(struct gv_resumed_stream *resumed)

@@ -3,7 +3,8 @@
  *
  * Its events are either cumulative, each with the whole answer so far, or deltas. From the second
  * event on, the ids distinguish them: a cumulative event has as many ids as output tokens. To
- * continue an answer, its text is appended to "text", or its token ids to "input_ids".
+ * continue an answer, its text is appended to "text", or its token ids to "input_ids". An answer
+ * with a seed is replayed.
  */
 #include "api/formats/openai.h"
 
@@ -135,9 +136,48 @@ static void put_in_front(const struct gv_stream_event *event, struct gv_slice te
     }
 }
 
+/* Drop what the client has of a replay. Once the worker has caught up, its events fit as they are.
+ */
+static enum gv_err edit_replayed(struct gv_resumed_stream *resumed,
+                                 const struct gv_stream_event *event, struct gv_edits *edits)
+{
+    struct gv_replay *replay = &resumed->replay;
+    if (!gv_replay_is_behind(replay)) {
+        return GV_OK;
+    }
+    /* A first event has all ids in either form, so it does not show which one the client reads. */
+    bool is_first = replay->ids.len == replay->all_ids.len;
+    bool is_cumulative = is_first ? resumed->is_cumulative : has_all_ids(event);
+    struct gv_stream_event fresh = *event;
+    struct gv_slice ids = ids_of(event);
+    if (is_cumulative) {
+        gv_replay_rewind(replay);
+    }
+    if (!gv_replay_skip_ids(replay, &ids) || !gv_replay_skip_text(replay, &fresh)) {
+        return GV_EINVAL;
+    }
+    if (ids.len + fresh.text.len + event->finish.len == 0) {
+        edits->is_dropped = true;
+        return GV_OK;
+    }
+    if (gv_replay_is_behind(replay) || (is_first && resumed->is_unknown)) {
+        return GV_EINVAL;
+    }
+    if (!is_cumulative && event->text.len > 0) {
+        gv_edits_add(edits, event->text, fresh.text, gv_slice_of(NULL, 0));
+    }
+    if (!is_cumulative && ids_of(event).len > 0) {
+        gv_edits_add(edits, ids_of(event), ids, gv_slice_of(NULL, 0));
+    }
+    return GV_OK;
+}
+
 static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_stream_event *event,
                         struct gv_edits *edits)
 {
+    if (resumed->replay.is_on) {
+        return edit_replayed(resumed, event, edits);
+    }
     gv_openai_edit_usage(resumed, event, edits);
     if (event->finish.len > 0) { /* a finish reason of the type "length" has the answer's length */
         gv_edits_set_number(edits, event->finish, "length",

@@ -22,6 +22,7 @@ STREAM: Body = {"model": MODEL, "stream": True, "temperature": 0, "stream_option
 REASONING = chat([{"role": "user", "content": "Tell a long story."}], 20) | STREAM
 CHAT = REASONING | {"max_tokens": 14, "chat_template_kwargs": {"enable_thinking": False}}
 COMPLETION = STREAM | {"prompt": "Once upon a time", "max_tokens": 8}
+SEEDED: Body = {"temperature": 1, "seed": 7}
 
 
 def two_vllm(setup: Setup) -> Fleet:
@@ -65,10 +66,19 @@ def what_cannot_go_on_is_cut(fleet: Fleet) -> str:
         for reason, body in rows.items():
             trial = breaker.ask(reason, path_of(body), body | {"max_tokens": 40, "temperature": 1}, [4])
             breaker.read_log([trial])
-            expect(trial.cut == reason and not trial.fault, f"{trial} instead of a cut for {reason}")
+            expect(trial.cut == reason and trial.is_aborted and not trial.fault, f"{trial} instead of a cut for {reason}")
             errors = [event["error"] for event in streams.events_of(trial.stream) if "error" in event]
             expect(len(errors) == 1 and reason in errors[0]["message"], f"{reason}: the errors are {errors}")
     return ", ".join(rows)
+
+
+def a_seed_gives_one_text(fleet: Fleet) -> str:
+    """An engine that does not reproduce its samples has its streams cut."""
+    tally = Tally()
+    with breaking(fleet) as breaker:
+        for body in (CHAT | SEEDED, COMPLETION | SEEDED):
+            breaker.after_each_event(tally, "seeded", path_of(body), body)
+    return tally.verdict(least_share=0.5)
 
 
 def streams_outlive(fault: str, tokens: int, fleet: Fleet) -> str:
@@ -123,7 +133,10 @@ def cases(kind: str) -> list[Case]:
 def quick_cases(kind: str) -> list[Case]:
     """One engine is enough, since two relays stand for two workers."""
     check = functools.partial(goes_on_after_any_event, CHAT)
-    return [Case(f"{kind}_continues_a_chat_with_a_plain_template", check, quick=True)]
+    found = [Case(f"{kind}_continues_a_chat_with_a_plain_template", check, quick=True)]
+    if kind != "sglang":  # it ignores a seed unless it runs in its deterministic mode
+        found.append(Case(f"{kind}_continues_a_seeded_stream_with_the_same_text", a_seed_gives_one_text, quick=True))
+    return found
 
 
 GROUPS = [
