@@ -170,12 +170,13 @@ static void client_that_leaves_while_tokens_are_counted_ends_the_request(void)
 
 /* ---- several breaks ---- */
 
-static void stream_that_breaks_again_and_again_is_whole_while_it_makes_progress(void)
+static void stream_survives_two_deaths_of_engines_and_is_cut_at_the_third(void)
 {
     start(ENGINE_CHAT);
     check_stream(USAGE, 3, WITH({.after = 2}, {.after = 2, .partial_bytes = 70}));
-    check_stream(USAGE, 6,
-                 WITH({.after = 2}, {.after = 2}, {.after = 2}, {.after = 2}, {.after = 2}));
+    expect_failures(WITH({.after = 2}, {.after = 2}, {.after = 2}));
+    GV_ASSERT_CONTAINS(ask(WORDS, USAGE).body, "(reason: repeated)");
+    CU_ASSERT_EQUAL(atomic_load(&request_count), 3);
     gv_rig_stop(&rig);
 }
 
@@ -277,7 +278,7 @@ GV_SUITE("integration/continuation",
          GV_CASE(event_with_several_tokens_is_counted_by_the_next_engine),
          GV_CASE(events_are_counted_when_the_next_engine_does_not_count_tokens),
          GV_CASE(client_that_leaves_while_tokens_are_counted_ends_the_request),
-         GV_CASE(stream_that_breaks_again_and_again_is_whole_while_it_makes_progress),
+         GV_CASE(stream_survives_two_deaths_of_engines_and_is_cut_at_the_third),
          GV_CASE(next_engine_that_is_overloaded_is_left_for_another),
          GV_CASE(stream_that_stalls_goes_on_after_the_idle_timeout),
          GV_CASE(response_that_ends_without_the_end_of_the_answer_is_continued),

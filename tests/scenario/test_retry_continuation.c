@@ -63,9 +63,13 @@ static void answer_waits_for_a_worker_that_may_recover(void)
 
 static void attempts_are_counted_anew_after_progress(void)
 {
+    const struct gv_retry_event shutdown = {.kind = GV_RETRY_FAILED,
+                                            .cause = GV_CAUSE_CLOSED,
+                                            .can_continue = true,
+                                            .has_another = true};
     struct scenario scenario = relaying(2, 1);
     for (int i = 0; i < 4; i++) {
-        break_off(&scenario, 0);
+        step(&scenario, 1, shutdown);
         picked(&scenario, 1);
         head(&scenario, 0, 200, true);
         body(&scenario, 0);
@@ -108,6 +112,32 @@ static void move(struct scenario *scenario, enum gv_cause cause, bool has_anothe
                                  .cause = cause,
                                  .can_continue = true,
                                  .has_another = has_another});
+}
+
+/* Each bit of `ways` says whether an engine dies with an error event, or by closing. A drain and
+ * some output come before each death. */
+static void three_workers_that_die_anywhere_in_an_answer_end_it(void)
+{
+    for (unsigned ways = 0; ways < 1u << GV_RETRY_CRASHES_MAX; ways++) {
+        struct scenario scenario = relaying(2, 1);
+        for (unsigned i = 0; i < 2 * GV_RETRY_CRASHES_MAX; i++) {
+            bool dies = i % 2 == 1;
+            step(&scenario, 1,
+                 (struct gv_retry_event){.kind = dies && (ways >> i / 2 & 1) != 0 ? GV_RETRY_FAILED
+                                                                                  : GV_RETRY_MOVE,
+                                         .cause = dies ? GV_CAUSE_CLOSED : GV_CAUSE_DRAINED,
+                                         .was_sent = dies,
+                                         .can_continue = true,
+                                         .has_another = true});
+            bool goes_on = gv_retry_state(&scenario.retry) == GV_RETRY_CHOOSING;
+            CU_ASSERT_EQUAL_FATAL(goes_on, (i + 1 < 2 * GV_RETRY_CRASHES_MAX));
+            if (goes_on) {
+                picked(&scenario, 1);
+                head(&scenario, 0, 200, true);
+                body(&scenario, 0);
+            }
+        }
+    }
 }
 
 static void answer_leaves_a_drained_worker_only_when_another_takes_it(void)
@@ -207,6 +237,7 @@ GV_SUITE("scenario/retry_continuation", GV_CASE(output_that_is_held_is_no_progre
          GV_CASE(broken_answer_that_cannot_be_continued_is_cut),
          GV_CASE(answer_waits_for_a_worker_that_may_recover),
          GV_CASE(attempts_are_counted_anew_after_progress),
+         GV_CASE(three_workers_that_die_anywhere_in_an_answer_end_it),
          GV_CASE(three_workers_that_die_at_one_place_end_the_answer),
          GV_CASE(next_worker_that_refuses_cuts_the_answer_and_an_overloaded_one_does_not),
          GV_CASE(answer_leaves_a_drained_worker_only_when_another_takes_it),

@@ -32,7 +32,8 @@
  * error.
  *
  * A request may be what crashes workers. When GV_RETRY_CRASHES_MAX workers had received it whole
- * and closed the connection before they answered, it is sent to no further worker.
+ * and died or failed on it, before their output or within it, it is sent to no further worker.
+ * Planned stops and moves do not count.
  *
  * A worker that has stalled or is being drained has not failed, so the request moves (MOVE) only if
  * another worker can take it now. The old attempt becomes the standby, and stays connected until
@@ -45,12 +46,12 @@
  *
  * An answer that breaks while it is relayed goes on at another worker if the caller can continue it
  * (`can_continue`). From then on a response of a worker is never the client's as it is: it resumes
- * the answer, or the answer is cut. Attempts and crashes are counted anew from each break, because
- * the client has got something in between.
+ * the answer, or the answer is cut. Attempts are counted anew from each break, because the client
+ * has got something in between.
  *
  * The router may hold a worker's output back for a long time: an incomplete tool call, or a replay
  * of what the client already has. Until the client gets output of this worker, the state stays
- * WAITING, so a failure does not restart the counts of attempts and crashes. But the worker counts
+ * WAITING, so a failure does not restart the count of attempts. But the worker counts
  * as answering (gv_retry_is_answering()), so the request leaves it only by FAILED or MOVE, as in
  * RELAYING.
  *
@@ -78,7 +79,7 @@
 /* Limit of responses, in ms: The wait for the text of an engine's error. Beyond: The error is
  * judged by what has come. */
 #define GV_RETRY_BUFFER_MS 250
-/* Limit of responses: Workers at which one request may fail without progress. Beyond: It is not
+/* Limit of responses: Workers that may die on one request, in its whole life. Beyond: It is not
  * retried, since it may be what kills engines. A stream is truncated with the reason `repeated`. */
 #define GV_RETRY_CRASHES_MAX 3
 
@@ -175,6 +176,7 @@ struct gv_retry_standby {
     uint32_t leg_count;
     uint32_t answer_leg;
     uint32_t attempts; /* that counted before the move */
+    uint32_t crash_count;
     enum gv_retry_state state;
     bool is_held;
     bool is_at_provider;

@@ -472,8 +472,9 @@ GV_METRIC(
         "can go on inside it), `prompt` (text cannot be appended to it), `format` (a stream that "
         "the node does not rewrite), `stored` (a response that its engine stores), `no_worker`, "
         "`unsupported` (the model's kind of engine cannot resume it), "
-        "`refused` (the next worker failed or differed), `repeated` (it broke at three workers "
-        "without progress, stalled two, or used up its attempts), `size` "
+        "`refused` (the next worker failed or differed), `repeated` (three workers died on it, or "
+        "it "
+        "stalled two or used up its attempts), `size` "
         "(--stream-continuation-max-size), "
         "`memory` (the node's memory for failover), `shutdown` (of the node), `provider`, `late` "
         "(--request-timeout-secs) or `off`. See [failover.md](../features/failover.md).");
@@ -512,7 +513,9 @@ enum gv_cut_reason gv_continuation_cut(struct gv_request *request)
         reason = GV_CUT_LATE;
     } else if (reason == GV_CUT_NONE) {
         enum gv_cut_reason pending_reason = request->continuation.pending_reason;
-        reason = pending_reason == GV_CUT_NONE ? GV_CUT_REPEATED : pending_reason;
+        bool is_repeated =
+            pending_reason == GV_CUT_NONE || retry->crash_count >= GV_RETRY_CRASHES_MAX;
+        reason = is_repeated ? GV_CUT_REPEATED : pending_reason;
     }
     const char *name = gv_cut_reason_name(reason);
     gv_metric_add(gv_metric_get(&cut_family, &name), 1);

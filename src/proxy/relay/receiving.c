@@ -209,7 +209,9 @@ static void take_held(struct gv_request *request, uint32_t i)
                (!is_answer || !is_relaying(request) || gv_broken_answer_is_complete(request))) {
         fail_leg(request, i, cause);
     } else if (cause != GV_CAUSE_NONE) {
-        gv_request_report(request, gv_broken_answer_move(request, i, cause, leg->worker));
+        struct gv_retry_event move = gv_broken_answer_move(request, i, cause, leg->worker);
+        move.was_sent = gv_leg_events_may_have_crashed(request, leg);
+        gv_request_report(request, move);
         if (is_relaying(request)) {
             give_up_answer(request, i, cause);
         }

@@ -18,11 +18,13 @@
 
 /* ---- failures ---- */
 
-/* Is the engine shutting down? The request cannot have caused that, so a shutdown does not count
- * towards GV_RETRY_CRASHES_MAX. */
-static bool is_shutdown(struct gv_verdict verdict)
+bool gv_leg_events_may_have_crashed(const struct gv_request *request, const struct gv_leg *leg)
 {
-    return verdict.kind == GV_VERDICT_STOPPED && verdict.status == 503;
+    struct gv_verdict verdict = leg->reader.verdict;
+    bool is_shutdown = verdict.kind == GV_VERDICT_STOPPED && verdict.status == 503;
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    return !is_shutdown && (worker == NULL || worker->state != GV_WORKER_DRAINING);
 }
 
 struct gv_retry_event gv_leg_events_not_sent(struct gv_request *request, uint32_t i)
@@ -41,7 +43,8 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
     struct gv_leg *leg = &request->legs[i];
     struct gv_retry_event event = {.kind = GV_RETRY_FAILED, .leg = i, .cause = cause};
     event.was_sent = leg->upstream.sent_us > 0 && leg->upstream.body_sent == leg->body.len &&
-                     !is_shutdown(leg->reader.verdict) && leg->endpoint->provider == NULL;
+                     gv_leg_events_may_have_crashed(request, leg) &&
+                     leg->endpoint->provider == NULL;
     if (cause == GV_CAUSE_TIMEOUT && leg->upstream.body_sent > 0) {
         /* The engine may still be computing. */
         gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
@@ -141,7 +144,7 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
         }
     } else if (verdict.kind == GV_VERDICT_STOPPED) {
         event->cause = GV_CAUSE_CLOSED;
-        event->was_sent = !is_shutdown(verdict);
+        event->was_sent = gv_leg_events_may_have_crashed(request, leg);
     } else if (verdict.kind == GV_VERDICT_NOT_FOUND && is_for_model) {
         event->is_unfit = !request->plan.is_unlisted;
         if (request->plan.model.len > 0) { /* the engine may have unloaded an adapter */

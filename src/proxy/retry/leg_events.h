@@ -46,4 +46,9 @@ struct gv_retry_event gv_leg_events_tick(struct gv_request *request);
 bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
                                 struct gv_retry_event *event);
 
+/** The engine of `leg` has stopped or failed. May the request be the cause? Not if the engine shuts
+ * down in good order, or its worker is being drained: those do not count for GV_RETRY_CRASHES_MAX.
+ */
+bool gv_leg_events_may_have_crashed(const struct gv_request *request, const struct gv_leg *leg);
+
 #endif

@@ -292,7 +292,7 @@ static void on_head(struct gv_retry *retry, const struct gv_retry_event *event, 
     if (is_retryable) {
         bool has_stopped = event->cause == GV_CAUSE_CLOSED;
         report_failure(retry, event->leg, has_stopped ? GV_CAUSE_CLOSED : GV_CAUSE_STATUS, effects);
-        retry->crash_count += has_stopped && event->was_sent ? 1 : 0;
+        retry->crash_count += gv_retry_is_crash(event) ? 1 : 0;
     }
     if ((retry->has_begun || retry->has_standby) && !gv_retry_is_answering(retry)) {
         refuse_to_resume(retry, event, now_ms, effects);
@@ -367,19 +367,18 @@ static void on_end(struct gv_retry *retry, const struct gv_retry_event *event, u
 
 /* ---- FAILED, MOVE, BUFFER_FULL ---- */
 
-/* The client has got something since the last break, so that this one is the first failure of a new
- * count. */
-static void count_anew(struct gv_retry *retry, bool is_crash)
+/* The client has got something since the last break, so that this one is the first attempt of a new
+ * count. Crashes are never counted anew, because a request may kill engines after some output. */
+static void count_anew(struct gv_retry *retry)
 {
     retry->past_count = retry->attempt - 1;
-    retry->crash_count = is_crash ? 1 : 0;
 }
 
 /* The answer that is being relayed has broken. */
 static void on_break(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                      struct gv_retry_effects *effects)
 {
-    count_anew(retry, event->cause == GV_CAUSE_CLOSED);
+    count_anew(retry);
     if (!event->can_continue || !try_again(retry, event, now_ms, effects)) {
         give_up(retry, GV_PROBLEM_UPSTREAM_CLOSED, effects);
     }
@@ -394,6 +393,7 @@ static void on_failed(struct gv_retry *retry, const struct gv_retry_event *event
         return;
     }
     report_failure(retry, event->leg, event->cause, effects);
+    retry->crash_count += gv_retry_is_crash(event) ? 1 : 0;
     if (gv_retry_is_answering(retry) && event->leg != retry->answer_leg) {
         return;
     }
@@ -402,9 +402,6 @@ static void on_failed(struct gv_retry *retry, const struct gv_retry_event *event
         return;
     }
     retry->last_problem = gv_retry_problem(retry, event->leg, event->cause);
-    if (event->cause == GV_CAUSE_CLOSED && event->was_sent) {
-        retry->crash_count += 1;
-    }
     retry->is_move_futile = event->cause == GV_CAUSE_BAD;
     if (!try_again(retry, event, now_ms, effects)) {
         give_up(retry, retry->last_problem, effects);
@@ -417,8 +414,9 @@ static void on_move(struct gv_retry *retry, const struct gv_retry_event *event, 
     if (!gv_retry_may_move(retry, event)) {
         return;
     }
+    retry->crash_count += gv_retry_is_crash(event) ? 1 : 0;
     if (gv_retry_state(retry) == GV_RETRY_RELAYING) {
-        count_anew(retry, false);
+        count_anew(retry);
     } else {
         retry->last_problem = gv_retry_problem(retry, event->leg, event->cause);
     }

@@ -72,6 +72,11 @@ uint64_t gv_retry_wake_at_ms(const struct gv_retry *retry, const struct gv_retry
                : at_ms;
 }
 
+bool gv_retry_is_crash(const struct gv_retry_event *event)
+{
+    return event->cause == GV_CAUSE_CLOSED && event->was_sent;
+}
+
 bool gv_retry_has_attempt(const struct gv_retry *retry)
 {
     return gv_retry_attempts(retry) < retry->limits.max_attempts &&
@@ -120,6 +125,9 @@ bool gv_retry_may_move(const struct gv_retry *retry, const struct gv_retry_event
 {
     if (!retry->legs[event->leg].is_active || retry->is_buffering || !event->can_continue ||
         !event->has_another || (gv_retry_is_answering(retry) && event->leg != retry->answer_leg)) {
+        return false;
+    }
+    if (retry->crash_count + (gv_retry_is_crash(event) ? 1 : 0) >= GV_RETRY_CRASHES_MAX) {
         return false;
     }
     if (gv_retry_state(retry) == GV_RETRY_RELAYING) { /* attempts are counted anew */

@@ -36,4 +36,7 @@ bool gv_retry_is_possible(const struct gv_retry *retry, const struct gv_retry_ev
 /** The error for the client when no attempt follows the failure of `leg`. */
 enum gv_problem gv_retry_problem(const struct gv_retry *retry, uint32_t leg, enum gv_cause cause);
 
+/** Does the event count towards GV_RETRY_CRASHES_MAX? */
+bool gv_retry_is_crash(const struct gv_retry_event *event);
+
 #endif

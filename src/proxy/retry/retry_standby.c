@@ -12,6 +12,7 @@ void gv_retry_keep_standby(struct gv_retry *retry)
     retry->standby = (struct gv_retry_standby){.leg_count = retry->leg_count,
                                                .answer_leg = retry->answer_leg,
                                                .attempts = gv_retry_attempts(retry),
+                                               .crash_count = retry->crash_count,
                                                .state = gv_retry_state(retry),
                                                .is_held = retry->is_held,
                                                .is_at_provider = retry->is_at_provider};
@@ -27,9 +28,9 @@ void gv_retry_return(struct gv_retry *retry)
         gv_sm_move(&retry->sm, GV_RETRY_RETURNING);
     }
     gv_sm_move(&retry->sm, standby->state);
-    /* Each move of a stream counts crashes anew, so repeated moves could crash every engine. */
-    retry->is_move_futile =
-        retry->is_move_futile || (standby->state == GV_RETRY_RELAYING && retry->crash_count > 0);
+    /* A stream that still has its worker is not worth the risk of crashing a further one. */
+    retry->is_move_futile = retry->is_move_futile || (standby->state == GV_RETRY_RELAYING &&
+                                                      retry->crash_count > standby->crash_count);
     retry->has_standby = false;
     retry->leg_count = standby->leg_count;
     retry->answer_leg = standby->answer_leg;
