@@ -6,7 +6,6 @@ import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { startEngine, startReadyNode } from './cluster.js';
 import { jsonLinesOf, makeFolder } from './files.js';
-import { textOfFailed } from './requests.js';
 import { answerProbe, listen } from './servers.js';
 import { until } from './until.js';
 
@@ -169,8 +168,7 @@ for (const code of [400, 500, 503]) {
     const url = await script(t, 'sglang', (body, response) => response.end(refusal(body.stream_options)));
     const router = await route(t, '--worker-urls', url, '--disable-circuit-breaker', '--retry-initial-backoff-ms', '1', ...tenant);
     for (const options of [undefined, { include_usage: true }]) {
-      const response = await router.send(chat, { messages, stream: true, stream_options: options });
-      assert.equal(comparable(await (code === 400 ? response.text() : textOfFailed(response))), refusal(options));
+      assert.equal(await read(router, chat, { messages, stream_options: options }), refusal(options));
     }
   });
 }

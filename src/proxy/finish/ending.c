@@ -17,12 +17,14 @@ static struct gv_ending send_problem(struct gv_request *request, enum gv_problem
     return (struct gv_ending){kind, GV_OUTCOME_PROBLEM};
 }
 
-/* All of a worker's response was sent: end it as `ending` says, unless it is a failed stream. */
-static struct gv_ending send_end(struct gv_request *request, struct gv_ending ending)
+/* All of a worker's response was sent: end it as `ending` says, unless it is a stream that has
+ * failed. A refusal that a living engine sends before any output ends as it does at that engine. */
+static struct gv_ending send_end(struct gv_request *request, struct gv_ending ending,
+                                 enum gv_verdict_kind verdict)
 {
     const struct gv_relay *relay = &request->relay;
     bool has_failed = relay->has_error || request->continuation.cut != GV_CUT_NONE ||
-                      ending.outcome == GV_OUTCOME_FAILED;
+                      verdict == GV_VERDICT_STOPPED;
     if (has_failed && relay->has_events && relay->status / 100 == 2) {
         ending.kind = ending.kind == GV_ENDING_GONE ? GV_ENDING_GONE : GV_ENDING_ABORT;
     } else {
@@ -76,8 +78,8 @@ struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retr
         /* Output that is no stream has become an error event, if the client had a stream's head. */
         verdict = relay->has_error && verdict == GV_VERDICT_OUTPUT ? GV_VERDICT_FAILED : verdict;
         bool is_gone = !effects->finish && !effects->cut && !request->proxy->closing;
-        return send_end(request, (struct gv_ending){is_gone ? GV_ENDING_GONE : kind,
-                                                    gv_access_outcome_of(verdict)});
+        struct gv_ending ending = {is_gone ? GV_ENDING_GONE : kind, gv_access_outcome_of(verdict)};
+        return send_end(request, ending, verdict);
     }
     /* A node that stops ends its requests as if their clients had left. */
     if (effects->cut || (request->proxy->closing && gv_relay_can_add_event(request))) {
@@ -87,7 +89,7 @@ struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retr
         struct gv_ending ending = {kind, gv_access_outcome_of(request->failures.buffered_kind)};
         bool had_head = relay->started;
         gv_relay_buffered(request, &request->failures.buffered);
-        return had_head ? send_end(request, ending) : ending;
+        return had_head ? send_end(request, ending, request->failures.buffered_kind) : ending;
     }
     bool is_refused = request->problem != GV_PROBLEM_NONE; /* by gv_client_refuse() */
     return (struct gv_ending){GV_ENDING_GONE,

@@ -66,7 +66,8 @@ def what_cannot_go_on_is_cut(fleet: Fleet) -> str:
         for reason, body in rows.items():
             trial = breaker.ask(reason, path_of(body), body | {"max_tokens": 40, "temperature": 1}, [4])
             breaker.read_log([trial])
-            expect(trial.cut == reason and trial.is_aborted and not trial.fault, f"{trial} instead of a cut for {reason}")
+            expect(trial.is_aborted, f"{trial} has ended in good order")
+            expect(trial.cut == reason and not trial.fault, f"{trial} instead of a cut for {reason}")
             errors = [event["error"] for event in streams.events_of(trial.stream) if "error" in event]
             expect(len(errors) == 1 and reason in errors[0]["message"], f"{reason}: the errors are {errors}")
     return ", ".join(rows)
