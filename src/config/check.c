@@ -495,19 +495,21 @@ static void check_mesh(struct gv_loading *loading)
     const char *distant = distant_seed(config);
     if (is_given(config->mesh_advertise_host) && !is_loopback(config->mesh_advertise_host)) {
         gv_config_error(loading,
-                        "--mesh-advertise-host %s tells other hosts to come here, and without keys "
-                        "the mesh stays on 127.0.0.1: %s",
+                        "--mesh-advertise-host %s tells other hosts to come here, and without "
+                        "--mesh-keyring the mesh stays on 127.0.0.1: %s",
                         config->mesh_advertise_host, mend);
     } else if (is_given(config->mesh_host) && !is_loopback(config->mesh_host)) {
-        gv_config_error(loading, "--mesh-host %s without keys: %s", config->mesh_host, mend);
+        gv_config_error(loading, "--mesh-host %s without --mesh-keyring: %s", config->mesh_host,
+                        mend);
     } else if (config->router_selector.count > 0 && !is_given(config->mesh_host)) {
         gv_config_error(
             loading,
-            "--router-selector finds other hosts, and without keys the mesh stays on 127.0.0.1: %s",
+            "--router-selector finds other hosts, and without --mesh-keyring the mesh stays on "
+            "127.0.0.1: %s",
             mend);
     } else if (distant != NULL) {
         gv_config_error(loading,
-                        "--seeds %s is another host, and without keys the mesh stays "
+                        "--seeds %s is another host, and without --mesh-keyring the mesh stays "
                         "on 127.0.0.1: %s",
                         distant, mend);
     }

@@ -32,13 +32,16 @@ static bool is_further_loopback(const char *host)
 
 bool gv_state_home_node_dir(const char *home, const struct gv_config *config, char dir[PATH_MAX])
 {
-    char host[HOST_NAME_MAX + 1] = {};
-    (void)gethostname(host, HOST_NAME_MAX);
+    char host[HOST_NAME_MAX + 2] = {};
+    if (strcmp(home, "/var/lib/grapevine") != 0) {
+        (void)gethostname(host, HOST_NAME_MAX);
+        host[strlen(host)] = '-';
+    }
     for (char *slash = strchr(host, '/'); slash != nullptr; slash = strchr(slash, '/')) {
         *slash = '_';
     }
     bool has_address = is_further_loopback(config->host);
-    return snprintf(dir, PATH_MAX, "%s/%s@%s%s%s-%u", home, config->cluster_id, host,
-                    has_address ? "-" : "", has_address ? config->host : "",
+    return snprintf(dir, PATH_MAX, "%s/%s@%s%s%s%u", home, config->cluster_id, host,
+                    has_address ? config->host : "", has_address ? "-" : "",
                     (unsigned)config->port) < PATH_MAX;
 }

@@ -5,7 +5,10 @@
 #include "crypto/keyring_internal.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/base/text.h"
+#include <errno.h>
+#include <limits.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #define KEY_TEXT_BYTES 45 /* base64 of 32 bytes and a NUL */
 
@@ -274,5 +277,30 @@ enum gv_err gv_keyring_save(const struct gv_keyring *ring, const char *path)
         err = gv_secret_file_write(path, gv_buf_slice(&text));
     }
     gv_keyring_wipe(&text);
+    return err;
+}
+
+enum gv_err gv_keyring_provide(const char *path)
+{
+    if (access(path, F_OK) == 0) {
+        return GV_OK;
+    }
+    struct gv_keyring *ring = gv_keyring_new();
+    if (ring == nullptr) {
+        return GV_ENOMEM;
+    }
+    char draft[PATH_MAX + GV_KEY_ID_TEXT_BYTES];
+    char id_text[GV_KEY_ID_TEXT_BYTES];
+    struct gv_key_id id;
+    GV_ASSERT(gv_keyring_generate(ring, &id) == GV_OK);
+    ring->has_fingerprint = true;
+    (void)snprintf(draft, sizeof draft, "%s.%s", path, gv_key_id_format(id, id_text));
+    enum gv_err err = gv_keyring_save(ring, draft);
+    /* Unlike rename(), link() never replaces a file, also on NFS. */
+    if (err == GV_OK && link(draft, path) != 0 && errno != EEXIST) {
+        err = GV_EIO;
+    }
+    (void)unlink(draft);
+    gv_keyring_free(ring);
     return err;
 }

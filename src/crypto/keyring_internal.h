@@ -17,7 +17,7 @@ struct gv_keyring {
     struct gv_key keys[GV_KEYRING_KEYS_MAX];
     size_t count;
     size_t active;                     /* index of the active key; valid when count > 0 */
-    bool has_fingerprint;              /* the first key was removed */
+    bool has_fingerprint;              /* the first key was removed, or the seed is zeros */
     uint8_t fingerprint[GV_KEY_BYTES]; /* the seed derived from it */
 };
 

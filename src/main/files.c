@@ -11,6 +11,8 @@
 #include "main/node.h"
 #include "main/node_internal.h"
 
+#include <string.h>
+
 enum gv_err gv_files_open_keyring(struct gv_node *node)
 {
     const char *path = node->config->mesh_keyring;
@@ -31,6 +33,23 @@ enum gv_err gv_files_open_keyring(struct gv_node *node)
         gv_fingerprint_secret_init(&node->secret, key);
     }
     return err;
+}
+
+uint64_t gv_files_fingerprint_id(const struct gv_node *node)
+{
+    uint8_t seed[GV_KEY_BYTES] = {};
+    uint8_t any_bits = 0;
+    if (node->keyring != nullptr && gv_keyring_fingerprint(node->keyring, seed) == GV_OK) {
+        for (size_t i = 0; i < sizeof seed; i++) {
+            any_bits |= seed[i];
+        }
+    }
+    uint64_t number = 0;
+    if (any_bits != 0) {
+        struct gv_key_id id = gv_keyring_fingerprint_id(node->keyring);
+        memcpy(&number, id.bytes, sizeof number);
+    }
+    return number;
 }
 
 bool gv_node_test(const struct gv_config *config)

@@ -29,9 +29,9 @@ static void hold_standard_files(void)
 }
 
 /* --config-test: the values are good; read the files that they name. */
-static int test_files(const struct gv_config *config)
+static int test_files(struct gv_config *config)
 {
-    bool is_good = gv_node_test(config);
+    bool is_good = gv_own_files_find(config, environ) && gv_node_test(config);
     is_good = gv_access_output_test(config->access_log) && is_good;
     gv_log_close(); /* which writes what it still has */
     if (is_good) {

@@ -142,8 +142,7 @@ static enum gv_err open_warm_restart(struct gv_node *node)
         .registry = node->registry,
         .swapper = {node->tries, node->load, node->config->block_bytes},
         .token_limiter = node->token_limiter};
-    struct gv_key_id id = gv_keyring_fingerprint_id(node->keyring);
-    memcpy(&state.key_id, id.bytes, sizeof state.key_id);
+    state.key_id = gv_files_fingerprint_id(node);
     return gv_warm_restart_open(node->service, node->config->state_dir, &state,
                                 &node->warm_restart);
 }

@@ -205,6 +205,9 @@ void gv_reload_free(struct gv_node *node);
  * gv_keyring_load(); the cause is logged. */
 GV_MUST_USE enum gv_err gv_files_open_keyring(struct gv_node *node);
 
+/** Identifies the secret of the fingerprints in saved state; 0: they have none. */
+uint64_t gv_files_fingerprint_id(const struct gv_node *node);
+
 /* ---- start.c -----------------------------------------------------------------------------------
  */
 

@@ -4,6 +4,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/state_home.h"
+#include "grapevine/crypto/keyring.h"
 #include "grapevine/mesh/state_dir.h"
 
 #include <errno.h>
@@ -16,7 +17,8 @@
 
 static constexpr size_t FILE_NAME_BYTES = 32; /* the longest name in a state directory fits */
 
-static char chosen_dir[PATH_MAX]; /* "": --state-dir was given, or there is none */
+static char chosen_dir[PATH_MAX];  /* "": --state-dir was given, or there is none */
+static char chosen_ring[PATH_MAX]; /* "": the user's ring is not used */
 
 /* Make `path` with all its parents, as XDG's rules say. false: errno has the reason. */
 static bool make_folders(char *path)
@@ -33,7 +35,8 @@ static bool make_folders(char *path)
 }
 
 /* Returns why `path` cannot be a folder of this user alone, or nullptr. Another user's folder, as
- * after `sudo -E` or in /tmp, could hold workers and keys of that user's choice. */
+ * after `sudo -E` or in /tmp, could hold workers and keys of that user's choice. Root is trusted,
+ * so it may give a folder to the user's group, as a container's volume often is. */
 static const char *make_private_folder(char *path)
 {
     struct stat about;
@@ -44,7 +47,8 @@ static const char *make_private_folder(char *path)
         return strerror(ENOTDIR);
     }
     if (about.st_uid != geteuid()) {
-        return "it belongs to another user";
+        return about.st_uid == 0 && (about.st_mode & S_IWOTH) == 0 ? nullptr
+                                                                   : "it belongs to another user";
     }
     bool is_open = (about.st_mode & (S_IRWXG | S_IRWXO)) != 0;
     return is_open && chmod(path, 0700) != 0 ? strerror(errno) : nullptr;
@@ -118,6 +122,38 @@ static bool lock_dir(const struct gv_config *config)
     return false;
 }
 
+static bool needs_ring(const struct gv_config *config)
+{
+    return config->enable_mesh != 0 && config->mesh_insecure == 0 &&
+           config->mesh_keyring[0] == '\0';
+}
+
+static bool name_ring(const char *home, char path[PATH_MAX])
+{
+    return snprintf(path, PATH_MAX, "%s/" GV_STATE_HOME_KEYRING, home) < PATH_MAX;
+}
+
+static bool choose_ring(char **environment)
+{
+    char home[PATH_MAX];
+    const char *why = make_home(environment, home);
+    if (why == nullptr &&
+        !(name_ring(home, chosen_ring) && gv_keyring_provide(chosen_ring) == GV_OK)) {
+        why = "it cannot be written";
+    }
+    if (why != nullptr) {
+        /* Event: The mesh has no --mesh-keyring, and the user's own ring cannot be made. The node
+         * does not start, since any process on the host could join it. */
+        gv_log(GV_LOG_ERROR, "keyring.homeless", GV_STR("dir", home), GV_STR("why", why),
+               GV_STR("advice", "give every node the same --mesh-keyring FILE, from 'vinectl keys "
+                                "generate FILE'"));
+        return false;
+    }
+    /* Event: The mesh has no --mesh-keyring, so it uses the key ring of this user. */
+    gv_log(GV_LOG_INFO, "keyring.of_user", GV_STR("path", chosen_ring));
+    return true;
+}
+
 static bool fill(char **member, const char *chosen)
 {
     if ((*member)[0] != '\0' || chosen[0] == '\0') {
@@ -134,11 +170,27 @@ static bool fill(char **member, const char *chosen)
 
 bool gv_own_files_fill(struct gv_config *config)
 {
+    /* No other host has the user's ring, so the mesh has no reason to listen to them. */
+    if (needs_ring(config) && chosen_ring[0] != '\0' &&
+        !(fill(&config->mesh_keyring, chosen_ring) && fill(&config->mesh_host, "127.0.0.1"))) {
+        return false;
+    }
     return fill(&config->state_dir, chosen_dir);
+}
+
+bool gv_own_files_find(struct gv_config *config, char **environment)
+{
+    char home[PATH_MAX];
+    char ring[PATH_MAX];
+    return !needs_ring(config) || !gv_state_home(environment, home) || !name_ring(home, ring) ||
+           access(ring, F_OK) != 0 || fill(&config->mesh_keyring, ring);
 }
 
 bool gv_own_files_open(struct gv_config *config, char **environment)
 {
+    if (needs_ring(config) && !choose_ring(environment)) {
+        return false;
+    }
     /* With port 0, the next start could not tell which directory was this node's. */
     if (config->state_dir[0] == '\0' && config->port != 0) {
         choose_dir(config, environment);

@@ -6,10 +6,13 @@
 //   command      the words that run the binary, if it needs a wrapper or has another name
 //   env          variables to add to the environment
 //   hasDefaults  the node keeps the product's thread count and drain time, or those of its configuration file
+//   isRingless   an earlier release does not get the user's key ring, and so runs as it would for its users
 // Other settings are passed to launch().
-import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { execFileSync } from 'node:child_process';
+import { existsSync, linkSync, mkdirSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { makeFile } from './files.js';
 import { ENVIRONMENT, launch, printed } from './programs.js';
 import { awaitMembers, awaitReady, awaitWorkers } from './views.js';
 
@@ -36,6 +39,25 @@ export const PATIENT_OVERVIEW = ['--dashboard-window-secs', '3600', '--dashboard
 // The flags of a node that joins the cluster of the node `seed`, or founds one if there is no seed.
 export const inMesh = (name, seed) => ['--node-name', name, ...MESH, ...(seed ? ['--seeds', seed.mesh] : [])];
 
+// The path of the ring that nodes use without --mesh-keyring. If none has made it yet, it is made as they would.
+export const userRing = () => {
+  const path = `${ENVIRONMENT.XDG_STATE_HOME}/grapevine/mesh.keys`;
+  if (existsSync(path)) return path;
+  const keys = execFileSync(`${BIN}/vinectl`, ['keys', 'generate'], { env: ENVIRONMENT, stdio: 'pipe' });
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  try {
+    linkSync(makeFile(`${keys}fingerprint ${Buffer.alloc(32).toString('base64')}\n`), path);
+  } catch (error) {
+    if (error.code !== 'EEXIST') throw error;
+  }
+  return path;
+};
+
+// Earlier releases do not look for that ring themselves.
+const lacksRing = ({ programs = BIN, isRingless }, flags) => programs !== BIN && !isRingless &&
+  flags.some((flag) => ['--enable-mesh', '--seeds'].includes(flag)) &&
+  !flags.some((flag) => ['--mesh-keyring', '--mesh-insecure'].includes(flag));
+
 const withSettings = (given) => (typeof given[0] === 'object' ? given : [{}, ...given]);
 
 const launchBinary = (t, name, { programs = BIN, command = [`${programs}/${name}`], env, ...options }, flags) =>
@@ -53,7 +75,8 @@ export const startEngine = async (t, ...given) => {
 // Returns at once, for tests in which the node may refuse to start.
 export const launchNode = (t, ...given) => {
   const [{ hasDefaults, ...settings }, ...flags] = withSettings(given);
-  return launchBinary(t, 'grapevine', settings, [...LOOPBACK, ...(hasDefaults ? [] : LIGHTWEIGHT), ...flags]);
+  const ring = lacksRing(settings, flags) ? ['--mesh-keyring', userRing()] : [];
+  return launchBinary(t, 'grapevine', settings, [...LOOPBACK, ...(hasDefaults ? [] : LIGHTWEIGHT), ...ring, ...flags]);
 };
 
 // Returns when the node listens: at `url` for clients, at `metrics` for operators, and at `mesh` for other nodes.

@@ -43,7 +43,7 @@ export const startBehindName = async (t, { options = () => [], programs = () => 
     const node = await startNode(t, { programs: programs(name) }, '--config', `${home}/${name}.yaml`, '--node-name', name,
       '--host', host, '--port', port, '--prometheus-host', host,
       '--mesh-host', host, '--mesh-port', meshPort, '--seeds', ...hosts.map((other) => `${other}:${meshPort}`),
-      '--state-dir', `${home}/${name}`, ...(hasRing ? ['--mesh-keyring', `${home}/${name}.keys`] : []));
+      '--state-dir', `${home}/${name}`, ...(hasRing ? ['--mesh-keyring', `${home}/${name}.keys`] : ['--mesh-insecure']));
     cluster.nodes[name] = Object.assign(node, { url: `${scheme}://${host}:${port}` });
   };
   cluster.add = (name, host) => {

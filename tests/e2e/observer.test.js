@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
-import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startMember, startNode, startReadyCluster } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startMember, startNode, startReadyCluster, userRing } from './cluster.js';
 import { makeFolder } from './files.js';
 import { ENVIRONMENT, launch, stop } from './programs.js';
 import { chat } from './requests.js';
@@ -43,7 +43,7 @@ for (const hasKeys of [false, true]) {
   test(`an observer follows a cluster ${hasKeys ? 'with' : 'without'} a key ring, and does not count as a node`, async (t) => {
     const keys = hasKeys ? await makeKeyRing() : [];
     const engine = await startEngine(t);
-    const flags = [...keys, '--cluster-id', 'observed', '--block-bytes', '128', '--api-key', 'sesame', '--worker-urls', engine.url];
+    const flags = [...(hasKeys ? keys : ['--mesh-insecure']), '--cluster-id', 'observed', '--block-bytes', '128', '--api-key', 'sesame', '--worker-urls', engine.url];
     const [a, b] = await startReadyCluster(t, 2, flags);
     const ask = async (node, word) =>
       assert.equal((await chat(node, { content: word.repeat(400), headers: { authorization: 'Bearer sesame' } })).status, 200);
@@ -107,7 +107,7 @@ test('one session is enough to follow a mesh that relays', async (t) => {
   const nodes = [first];
   while (nodes.length < 34) nodes.push(await startMember(t, `n${nodes.length}`, first));
   await first.logged(/mesh\.relays/);
-  const observer = observe(t, first);
+  const observer = observe(t, first, '--mesh-keyring', userRing());
   for (const { name } of nodes) await awaitEvent(observer, { event: 'node_record', node: name, kind: 'WORKER_LIST' });
   await awaitAgreement(observer, { members: true });
 
@@ -115,7 +115,7 @@ test('one session is enough to follow a mesh that relays', async (t) => {
   await awaitWorkers(last, 1);
   assert.equal((await chat(last)).status, 200);
   await awaitEvent(observer, { event: 'operation', origin: last.name, kind: 'INSERT' });
-  observe(t, last, ...WRITES);
+  observe(t, last, '--mesh-keyring', userRing(), ...WRITES);
   await awaitEvent(observer, UNKNOWN_SHARED);
   await awaitEvent(observer, UNKNOWN_OF_NODE);
   await awaitAgreement(observer, { members: true });
@@ -134,6 +134,6 @@ test('an observer without the cluster key is refused, and says so', async (t) =>
 });
 
 test('an observer names a node that has no typed records', needsReleases('0.4.0'), async (t) => {
-  const node = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old'));
+  const node = await startNode(t, { programs: releaseOf('0.4.0'), isRingless: true }, ...inMesh('old'));
   await expectFailure(observe(t, node), /^observer: the node has version '0.4.0' without typed records/);
 });

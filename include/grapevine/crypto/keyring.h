@@ -13,7 +13,7 @@
  *     # made by vinectl keys generate
  *     key 1f0c...(16 hex digits) 3q2+7w...(base64 of 32 bytes) active
  *     key 93ab... ...
- *     fingerprint 8sZk...(base64 of 32 bytes; only after the first key was removed)
+ *     fingerprint 8sZk...(base64 of 32 bytes; after the first key was removed, or see below)
  *
  * The keys are in locked memory and are wiped when freed. One thread, or several that only read.
  */
@@ -136,6 +136,13 @@ void gv_keyring_wipe(struct gv_buf *buf);
 
 /** Replace the file at `path` atomically, with mode 0600. Errors: GV_EIO, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_keyring_save(const struct gv_keyring *ring, const char *path);
+
+/**
+ * Make the file at `path` with a new key, unless it exists. Of processes that do so at once, one
+ * wins. Its seed of fingerprints is all zeros, like that of a node without a ring, so a node keeps
+ * its saved prefixes and sessions when it gets this ring. Errors: GV_EIO, GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_keyring_provide(const char *path);
 
 /** Add a random key. The first key of a ring is active. Errors: GV_EFULL. */
 GV_MUST_USE enum gv_err gv_keyring_generate(struct gv_keyring *ring, struct gv_key_id *id);

@@ -114,12 +114,16 @@ const char *gv_handshake_check_advice(const struct gv_handshake_check *check)
         {"fingerprint",
          "the keys are the same, the fingerprint lines are not: copy the whole "
          "--mesh-keyring file of a node that took part in the rotation, and restart"},
-        {"key", "give both the same --mesh-keyring file; after a rotation that of a node that "
-                "took part; then restart the node"},
+        {"key", "give both the same --mesh-keyring file, without which each user has their own; "
+                "after a rotation that of a node that took part; then restart the node"},
         {"clock", "the clocks differ by more than a day: synchronize them; no restart is needed"},
         {"protocol", "bring both to the same version"},
         {"session_version", "bring both to the same version"},
     };
+    if (strcmp(check->what, "key") == 0 && strcmp(check->theirs, "none") == 0) {
+        return "the peer has no key ring: restart it with this one; or, to upgrade such nodes of "
+               "0.7.0, give this one --mesh-insecure --mesh-host 127.0.0.1 until all are new";
+    }
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (strcmp(rows[i].what, check->what) == 0) {
             return rows[i].advice;
