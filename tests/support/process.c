@@ -143,6 +143,12 @@ static void become(const struct gv_process *process, const char *const *argv)
     }
     close(log);
     setenv("XDG_STATE_HOME", folder, 1); /* so that no node touches the user's files */
+    /* Nodes in network namespaces share the host's name and their port, and a node that restarts
+     * must show what it learns from its peers. So only --state-dir makes a start find any state. */
+    if (strcmp(argv[0], "grapevine") == 0) {
+        snprintf(path, sizeof path, "%s.state", process->log);
+        setenv("GRAPEVINE_STATE_DIR", path, 0);
+    }
     snprintf(path, sizeof path, "%s/%s", gv_test_bin(), argv[0]);
     union {
         const char *const *in;

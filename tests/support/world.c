@@ -151,14 +151,8 @@ bool gv_world_launch(struct gv_world_node *node, const char *const *common,
     add(&arguments, "grapevine");
     add_flags(&arguments, common);
     add_flags(&arguments, flags);
-    /* Nodes in network namespaces share the host's name and their port, and a node that restarts
-     * must show what it learns from its peers. So only --state-dir makes a start find any state. */
-    static unsigned launch_count;
-    snprintf(line, sizeof line, "%s/launch-%u", gv_test_folder(), launch_count++);
-    setenv("GRAPEVINE_STATE_DIR", line, 1);
-    bool has_started = gv_process_start(&node->process, node->name, arguments.list);
-    unsetenv("GRAPEVINE_STATE_DIR");
-    if (!has_started || !gv_process_await(&node->process, "node.listening", line, sizeof line)) {
+    if (!gv_process_start(&node->process, node->name, arguments.list) ||
+        !gv_process_await(&node->process, "node.listening", line, sizeof line)) {
         return false;
     }
     node->port = gv_line_value(line, "http", address, sizeof address) ? port_of(address) : 0;

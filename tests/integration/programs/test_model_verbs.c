@@ -30,7 +30,8 @@ static bool lists(struct gv_world_node *node, const char *text)
 
 static void edits_are_checked_and_override_the_options(void)
 {
-    (void)gv_world_start(&world, 1, ARGS("--model-alias", "chat=mock-model"));
+    (void)gv_world_start(&world, 1,
+                         ARGS("--model-alias", "chat=mock-model", "--state-dir", "/dev/null/none"));
     GV_AWAIT(lists(a, "mock-model      1"));
     CU_ASSERT(printed("option") && said("the same 1 rules"));
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "unset", "chat")), 2);
