@@ -74,18 +74,20 @@ static enum gv_err fail(struct gv_keyring_fault *fault, const char *text, enum g
     return err;
 }
 
-/* Parse the rest of a `key` line: id, base64 and optionally the word "active". */
+/* Parse the rest of a `key` line: id, base64 and optionally the word "active". A writer that
+ * cannot compute the id, as the Helm chart cannot, puts "-" in its place. */
 static enum gv_err read_key(struct gv_keyring *ring, struct gv_slice rest, bool *is_active,
                             struct gv_keyring_fault *fault)
 {
     struct gv_slice id_text = next_word(&rest);
     struct gv_slice secret_text = next_word(&rest);
     struct gv_slice mark = next_word(&rest);
-    struct gv_key_id id;
+    struct gv_key_id id = {};
     uint8_t secret[GV_KEY_BYTES];
     size_t len = 0;
     *is_active = is_word(mark, "active");
-    if (gv_key_id_parse(id_text, &id) != GV_OK) {
+    bool has_id = !is_word(id_text, "-");
+    if (has_id && gv_key_id_parse(id_text, &id) != GV_OK) {
         return fail(fault, "the id must be 16 hex digits: key ID BASE64 [active]", GV_EINVAL);
     }
     if ((mark.len > 0 && !*is_active) || next_word(&rest).len > 0) {
@@ -98,7 +100,7 @@ static enum gv_err read_key(struct gv_keyring *ring, struct gv_slice rest, bool 
         return fail(fault, "the key must be the base64 of exactly 32 bytes", GV_EINVAL);
     }
     enum gv_err err = GV_OK;
-    if (!gv_key_id_equal(gv_key_id_of(secret), id)) {
+    if (has_id && !gv_key_id_equal(gv_key_id_of(secret), id)) {
         err = fail(fault, "the id does not belong to this key; was the line edited?", GV_EINVAL);
     } else {
         err = gv_keyring_add(ring, secret);

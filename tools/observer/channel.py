@@ -30,7 +30,8 @@ def read_key_ring(path: Path) -> KeyRing:
     if not keys:
         raise ValueError(f"{path} has no key")
     keys.sort(key=lambda words: "active" not in words)
-    return {bytes.fromhex(key_id): base64.b64decode(secret) for _, key_id, secret, *_ in keys}
+    secrets = [base64.b64decode(words[2]) for words in keys]
+    return {blake(b"grapevine key id\0", secret)[:8]: secret for secret in secrets}
 
 
 def blake(data: bytes, key: bytes = b"") -> bytes:

@@ -28,6 +28,20 @@ static void a_key_file_may_have_comments_and_whitespace(void)
     CU_ASSERT_EQUAL(parse("key " ID " " SECRET " active", &fault), GV_OK);
 }
 
+static void a_dash_stands_for_the_id_of_a_key(void)
+{
+    struct gv_keyring_fault fault;
+    struct gv_keyring *ring = nullptr;
+    char id[GV_KEY_ID_TEXT_BYTES];
+    CU_ASSERT_EQUAL_FATAL(gv_keyring_parse(gv_slice_text("key - " SECRET " active"), &ring, &fault),
+                          GV_OK);
+    CU_ASSERT_STRING_EQUAL(gv_key_id_format(gv_keyring_active(ring), id), ID);
+    gv_keyring_free(ring);
+    CU_ASSERT_EQUAL(parse("key -- " SECRET " active\n", &fault), GV_EINVAL);
+    CU_ASSERT_EQUAL(parse("key - AAAA active\n", &fault), GV_EINVAL);
+    CU_ASSERT_EQUAL(parse("key - " SECRET " active\nkey " ID " " SECRET "\n", &fault), GV_EEXISTS);
+}
+
 static void errors_in_a_key_file_have_their_line_number(void)
 {
     static const struct {
@@ -400,6 +414,7 @@ static void a_retyped_or_pasted_ring_is_read_or_its_flaw_is_named(void)
 }
 
 GV_SUITE("crypto/keyring", GV_CASE(a_key_file_may_have_comments_and_whitespace),
+         GV_CASE(a_dash_stands_for_the_id_of_a_key),
          GV_CASE(errors_in_a_key_file_have_their_line_number),
          GV_CASE(a_truncated_key_file_is_an_error), GV_CASE(a_ring_holds_at_most_16_keys),
          GV_CASE(the_active_key_cannot_be_removed), GV_CASE(null_is_a_ring_without_keys),
