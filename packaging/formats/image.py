@@ -81,7 +81,8 @@ def configuration(version: str, layers: list[bytes]) -> dict[str, Any]:
         "config": {
             "User": f"{USER}:{USER}",
             "Entrypoint": ["grapevine"],
-            "Env": ["PATH=/usr/bin"],
+            "Env": ["PATH=/usr/bin", "XDG_STATE_HOME=/var/lib"],
+            "Volumes": {"/var/lib/grapevine": {}},
             "ExposedPorts": {port: {} for port in PORTS},
             "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items()},
         },

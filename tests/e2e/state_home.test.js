@@ -89,6 +89,18 @@ test('hosts that share a home have their own directories', needsRoot, async (t) 
   assert.deepEqual(dirsOf(home), [`grapevine@gpu-1-${port}`, `grapevine@gpu-2-${port}`]);
 });
 
+test("in the folder of the service and the image, a container finds its predecessor's state", needsRoot, async (t) => {
+  if ((await run('unshare', ['--uts', '--mount', 'true'])).code !== 0) return t.skip('needs namespaces');
+  const [volume, port] = [makeFolder(), `${await freePort()}`];
+  const start = (name) => startAlone(t, { env: { XDG_STATE_HOME: '/var/lib' }, command: ['unshare', '--uts', '--mount', 'sh', '-c',
+    `hostname ${name} && mount --bind ${volume} /var/lib && exec "$0" "$@"`, `${BIN}/grapevine`] }, '--port', port);
+  const first = await start('4f1c09');
+  await setAlias(first, 'coder');
+  await stop(first);
+  assert.ok(await hasAlias(await start('b72e55'), 'coder'));
+  assert.deepEqual(readdirSync(`${volume}/grapevine`), [`grapevine@${port}`]);
+});
+
 test('XDG_STATE_HOME comes before HOME unless it is relative, and --state-dir before both', async (t) => {
   const [home, xdg, given, port] = [makeFolder(), makeFolder(), makeFolder(), await freePort()];
   const name = `grapevine@${hostname()}-${port}`;

@@ -117,6 +117,9 @@ class Formats(Case):
         self.assert_installed(self.work / "bundle/rootfs/usr")
         process = json.loads((self.work / "bundle/config.json").read_text())["process"]
         self.assertEqual((process["args"], process["user"]), (["grapevine"], {"uid": 65532, "gid": 65532}))
+        self.assertIn("XDG_STATE_HOME=/var/lib", process["env"])
+        mounts = json.loads((self.work / "bundle/config.json").read_text())["mounts"]
+        self.assertIn("/var/lib/grapevine", [mount["destination"] for mount in mounts])
 
     def test_image_trusts_only_the_authorities_of_mozilla(self) -> None:
         """Debian's package also has an example that is no certificate, for which OpenSSL refuses the whole bundle."""
