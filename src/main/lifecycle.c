@@ -70,6 +70,8 @@ static bool is_ready(void *owner, char reason[GV_PROXY_REASON_BYTES])
         why = "this node has not synchronised with the mesh yet";
     } else if (!gv_start_is_over(node)) {
         why = "the workers of this node have not passed their first health checks yet";
+    } else if (gv_start_awaits_own_engine(node, reason)) {
+        return false;
     }
     if (why != NULL) {
         (void)snprintf(reason, GV_PROXY_REASON_BYTES, "%s", why);
@@ -247,7 +249,8 @@ static void update_readiness(void *owner)
     if (started) {
         announce_start(node);
     }
-    bool ready = started && takes_requests(node);
+    char reason[GV_PROXY_REASON_BYTES];
+    bool ready = started && !gv_start_awaits_own_engine(node, reason) && takes_requests(node);
     if (ready == node->announced_ready) {
         return;
     }

@@ -112,6 +112,7 @@ struct gv_node {
     bool awaits_names;      /* gv_discovery_is_starting() */
     bool knows_workers;     /* see start.c */
     bool has_started;       /* see gv_start_is_over() */
+    bool had_own_engines;   /* see gv_start_awaits_own_engine() */
     uint64_t start_version; /* of the registry when the workers were known; 0: not yet */
     uint32_t held_count;
     struct gv_local_call *held[GV_START_HELD_MAX]; /* owned */
@@ -224,6 +225,10 @@ bool gv_start_knows_workers(struct gv_node *node);
 /** Can the node choose workers for requests? It knows them, and what the other nodes know. Once
  * true, it stays true. Any thread. */
 bool gv_start_is_over(struct gv_node *node);
+
+/** Once the start is over: is the node still unready for the sake of an engine on its own host? It
+ * serves requests all the same. Any thread. */
+bool gv_start_awaits_own_engine(struct gv_node *node, char reason[GV_PROXY_REASON_BYTES]);
 
 /** Take over a call that cannot be answered before the workers are known. false: it can be answered
  * now, and stays the caller's. Any thread. */

@@ -19,7 +19,9 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/proxy/readiness.h"
+#include "grapevine/routing/workers/loopback.h"
 
+#include <stdio.h>
 #include <unistd.h>
 
 #define CHECK_MS 2000  /* the longest wait for the first health check of each worker */
@@ -131,6 +133,38 @@ bool gv_start_is_over(struct gv_node *node)
     node->has_started = true;
     gv_mutex_unlock(&node->lock);
     return true;
+}
+
+/* A node beside an engine could serve with the engines of other hosts at once. But a rolling update
+ * takes its readiness for that of its engine, and would stop the next one while this one loads.
+ * Once the engine has served, its failure is no reason to take the node out of rotation. */
+bool gv_start_awaits_own_engine(struct gv_node *node, char reason[GV_PROXY_REASON_BYTES])
+{
+    gv_mutex_lock(&node->lock);
+    bool is_over = node->had_own_engines || node->shared.config->worker_wait_ms > 0;
+    uint64_t age_ms = gv_clock_us() / 1000 - node->began_at_ms;
+    gv_mutex_unlock(&node->lock);
+    if (is_over) {
+        return false;
+    }
+    const struct gv_registry_view *view = gv_registry_acquire(node->registry);
+    struct gv_own_engines own = gv_registry_own_engines(view);
+    bool awaits = own.unready != NULL && own.is_one_of_many;
+    if (awaits) {
+        char room[GV_WORKER_URL_MAX];
+        struct gv_slice url = gv_worker_own_url(own.unready, room);
+        (void)snprintf(reason, GV_PROXY_REASON_BYTES,
+                       "its own engine %.*s has not been ready yet; start or drain it",
+                       (int)url.len, (const char *)url.data);
+    }
+    gv_registry_release(node->registry, view);
+    /* The records of a node's own workers need a moment to reach the registry. */
+    if (own.unready == NULL && (own.count > 0 || age_ms >= CHECK_MS)) {
+        gv_mutex_lock(&node->lock);
+        node->had_own_engines = true;
+        gv_mutex_unlock(&node->lock);
+    }
+    return awaits;
 }
 
 /* ---- questions about workers ---- */

@@ -94,6 +94,23 @@ const struct gv_worker *gv_registry_find_local(const struct gv_registry_view *vi
     return NULL;
 }
 
+/* Just after a node has joined, its engine still has the loopback URL, while those of the other
+ * hosts have their names already. */
+struct gv_own_engines gv_registry_own_engines(const struct gv_registry_view *view)
+{
+    struct gv_own_engines own = {};
+    for (const struct gv_worker *at = view->workers; at < view->workers + view->count; at++) {
+        bool is_on_loopback = gv_host_is_loopback(gv_url_host(at->url));
+        own.is_one_of_many |= !is_on_loopback && gv_worker_loopback(at).len > 0;
+        if (at->is_local || is_on_loopback) {
+            bool is_settled = at->state == GV_WORKER_READY || at->state == GV_WORKER_DRAINING;
+            own.count += 1;
+            own.unready = is_settled ? own.unready : at;
+        }
+    }
+    return own;
+}
+
 void gv_worker_host_for(const struct gv_worker *target, const char *caller_url,
                         char host[GV_WORKER_URL_MAX])
 {

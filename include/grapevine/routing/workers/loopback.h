@@ -44,6 +44,15 @@ struct gv_slice gv_worker_own_url(const struct gv_worker *worker, char room[GV_W
 const struct gv_worker *gv_registry_find_local(const struct gv_registry_view *view,
                                                const char *url);
 
+/* The workers that this node reaches on loopback, under either of their names. */
+struct gv_own_engines {
+    uint32_t count;
+    const struct gv_worker *unready; /* one that is neither ready nor drained; NULL: none is */
+    bool is_one_of_many;             /* the cluster has engines that are named by their hosts */
+};
+
+struct gv_own_engines gv_registry_own_engines(const struct gv_registry_view *view);
+
 /** Write the host, without brackets, at which the engine of `caller` reaches that of `target`, as
  * for a KV transfer. Engines on one host use loopback, since they may listen on nothing else. */
 void gv_worker_host_for(const struct gv_worker *target, const char *caller_url,
