@@ -14,7 +14,7 @@ $1 == "entry" && lists_commands {
     }
 }
 $1 == "entry" && !lists_commands && read_flag($2) {
-    flags = add(flags, "--" long)
+    all_flags[++flag_count] = "--" long
     pattern = "--" long (short == "" ? "" : " | -" short)
     words = choices($3)
     if (words != "") {
@@ -26,18 +26,27 @@ $1 == "entry" && !lists_commands && read_flag($2) {
     }
 }
 END {
+    for (i = 1; i <= flag_count; i++) {
+        flags = all_flags[i] in is_special ? flags : add(flags, all_flags[i])
+    }
     add_case(files, "compopt -o filenames\n        mapfile -t COMPREPLY < <(compgen -f -- \"$cur\")")
     add_case(values, ": # only the user knows the value")
     printf "# Completion of %s for bash. Made from %s --help; do not edit.\n", program, program
-    printf "_%s() {\n    local cur=${COMP_WORDS[COMP_CWORD]} words=\"%s\" flags= word\n", program, commands
+    printf "_%s() {\n    local cur=${COMP_WORDS[COMP_CWORD]} words=\"%s\" flags= form= own= word\n", program, commands
     printf "    COMPREPLY=()\n    case ${COMP_WORDS[COMP_CWORD - 1]} in\n%s    esac\n", cases
     if (commands != "") {
         # A command is followed by its verbs, and a verb by no further word of ours.
         print "    for word in \"${COMP_WORDS[@]:1:COMP_CWORD-1}\"; do"
         print "        [[ \" $words \" == *\" $word \"* ]] || continue"
+        print "        form+=\"$word \""
         printf "        case $word in\n%s        *) words= ;;\n        esac\n    done\n", actions
+        print "    case $form in"
+        for (i = form_count; i >= 1; i--) { # the verbs of a command before the command
+            printf "    \"%s \"*) own=\"%s\" ;;\n", forms[i], flags_of[forms[i]]
+        }
+        print "    esac"
     }
-    printf "    [[ -n $words && $cur != -* ]] || flags=\" %s\"\n", flags
+    printf "    [[ -n $words && $cur != -* ]] || flags=\" %s $own\"\n", flags
     print "    mapfile -t COMPREPLY < <(compgen -W \"$words $flags\" -- \"$cur\")"
     if (commands != "") {
         print "    if [ -z \"$words\" ] && [[ $cur != -* ]]; then"

@@ -21,6 +21,9 @@ function read_flag(tag,    count, parts, i) {
 function verbs(tag,    parts) {
     split(tag, parts, " ")
     gsub(/\[|\]/, "", parts[2])
+    if (match(tag, / \[[a-z]+ [A-Z]/)) { # a single verb with its argument, "[forget NAME...]"
+        return substr(tag, RSTART + 2, RLENGTH - 4)
+    }
     return parts[2] ~ /^[a-z]+\|/ && gsub(/\|/, " ", parts[2]) ? parts[2] : ""
 }
 
@@ -65,4 +68,16 @@ function brief(text) {
 
 BEGIN { FS = "\t" }
 $1 == "about" { program = $2 }
-$1 == "heading" { lists_commands = $2 == "Commands" }
+$1 == "heading" { lists_commands = $2 == "Commands"; lists_forms = $2 == "Flags by command" }
+
+# A form is a command, or a command and a verb. `forms` has them in order, `flags_of` the flags of
+# each, and `is_special` the flags that only some take.
+$1 == "entry" && lists_forms {
+    forms[++form_count] = $2
+    flags_of[$2] = $3 ~ /^--/ ? $3 : ""
+    count = split(flags_of[$2], parts, " ")
+    for (i = 1; i <= count; i++) {
+        is_special[parts[i]] = 1
+    }
+    next
+}

@@ -19,7 +19,8 @@ static const struct command commands[] = {
     {"doctor", "[URL|MODEL]", "test the engines and nodes, and name each missing flag",
      "One node sends tiny requests to every ready engine, or to those with this URL or model, for "
      "up to --timeout seconds [60]. All nodes are checked for seeds, clocks, differing options, "
-     "workers that they cannot use, and limits that apply to nobody. Each finding says where it "
+     "workers that they cannot use, limits that apply to nobody, and aliases that tenants cannot "
+     "use. Each finding says where it "
      "is, what is lost, and what to do; -o wide lists more than five places. Nothing is changed or "
      "billed, and providers get no request.\n"
      "Engines that behave alike share a row, in which '-' means not tested or not needed.\n"
@@ -230,10 +231,12 @@ static const struct command commands[] = {
      "  models unset NAME  delete the rule, so that the options of each node apply again\n"
      "  --after SECONDS  fallback: also for sessions whose queue time would be this long\n"
      "  --force  allow a target that has no worker yet\n"
+     "  --revoke  allow a tenant to lose the name, because its list lacks the new target\n"
      "  --no-wait  return before the other nodes have the change\n"
      "A rule applies on all nodes, overrides their options for that name, and is saved in their "
      "--state-dir. Of concurrent changes to one name, the later one by the clock wins. A cycle, an "
-     "unknown target and the removal of a name that another rule needs are refused. Nodes of 0.1.0 "
+     "unknown target, the removal of a name that another rule needs, and a change that would take "
+     "a name or its fallback from a tenant are refused. Nodes of 0.1.0 "
      "and 0.2.0 do not know the rules. docs/serve/model-aliases.md has examples.\n"
      "Exit: 4 when some nodes did not get the change; they are named.\n",
      true, models_command},

@@ -3,6 +3,7 @@
  */
 #include "vinectl/help.h"
 
+#include "vinectl/command_flags.h"
 #include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 
@@ -90,10 +91,12 @@ static const struct entry flags[] = {
     {FLAGS, NULL, "--for STATE",
      "wait: 'converged': the nodes that are alive hold the same state; 'ready': no node is dead or "
      "suspect, and all accept requests. workers wait: 'drained', or ready"},
-    {FLAGS, NULL, "--no-wait", "workers, models: return once one node has accepted the change"},
+    {FLAGS, NULL, "--no-wait",
+     "changes to workers and models: return once one node has accepted the change"},
     {FLAGS, NULL, "--after SECONDS",
      "models fallback: also for sessions whose queue time would be this long"},
     {FLAGS, NULL, "--force", "models: allow a target that has no worker yet"},
+    {FLAGS, NULL, "--revoke", "models: allow a tenant to lose a name, or its fallback"},
     {FLAGS, NULL, "--nodes N", "wait: at least N nodes must be alive [1]"},
     {FLAGS, NULL, "--mesh-keyring FILE", "keys install: the key ring that the nodes have now"},
     {FLAGS, NULL, "--request-path PATH",
@@ -132,6 +135,9 @@ static const struct entry notes[] = {
     {CONNECTION, NULL, "Certificates",
      "Nodes advertise addresses. If their certificates are for the cluster's DNS name only, start "
      "the nodes with --cluster-tls-name NAME, which vinectl learns from the endpoint."},
+    {FLAGS, NULL, "Global flags",
+     "All commands take the flags of the connection, and those for the format, colour and width of "
+     "the output. A command refuses any other flag that it would not act on."},
     {FILTERS, NULL, "Lists",
      "--filter, --sort and --limit apply to events, cache, sessions, workers, nodes, "
      "explain, models and "
@@ -242,6 +248,22 @@ static void print_details(FILE *out, const char *details)
     free(copy);
 }
 
+/* The flags of each form of `command`, or of all commands with NULL. The completions read them. */
+static void print_forms(FILE *out, const char *command)
+{
+    size_t count;
+    const struct command_form *forms = command_forms(&count);
+    for (const struct command_form *form = forms; form < forms + count; form++) {
+        struct gv_slice name = gv_slice_of(form->call, strcspn(form->call, " "));
+        if (command == NULL || gv_slice_is(name, command)) {
+            char list[256];
+            size_t len = strlen(form->flags);
+            snprintf(list, sizeof list, "%.*s", len > 0 ? (int)len - 1 : 0, form->flags);
+            print_entry(out, form->call, len > 0 ? list : "only global flags");
+        }
+    }
+}
+
 static void print_command(FILE *out, const struct command *command)
 {
     char title[200];
@@ -250,6 +272,8 @@ static void print_command(FILE *out, const struct command *command)
     fprintf(out, "\nUsage: vinectl [flags] %s%s%s\n\n", command->name,
             command->arguments[0] == '\0' ? "" : " ", command->arguments);
     print_details(out, command->more);
+    fputs("\nAccepted flags:\n", out);
+    print_forms(out, command->name);
     fputs("\nGlobal flags and exit codes: vinectl --help\n", out);
 }
 
@@ -294,6 +318,8 @@ void help_all(FILE *out)
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         print_entry(out, flags[i].call, flags[i].what);
     }
+    fputs("\nFlags by command:\n", out);
+    print_forms(out, NULL);
     fputs("\nNotes:\n", out);
     for (size_t i = 0; i < NOTE_COUNT; i++) {
         print_entry(out, notes[i].call, notes[i].what);

@@ -5,8 +5,8 @@
  * commands/. Data goes to stdout, messages to stderr. The last line of a table is a verdict, and
  * the exit code is 0 only if that is good (vinectl.h lists the others).
  */
+#include "vinectl/command_flags.h"
 #include "vinectl/help.h"
-#include "vinectl/selection.h"
 #include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 #include "vinectl/watch.h"
@@ -26,6 +26,10 @@
 #include <unistd.h>
 
 #define USUAL_PORT "30000"
+
+/* Limit of administration: Seconds of the --timeout or --interval of vinectl. Beyond: The command
+ * is refused. */
+#define SECONDS_MAX 86400
 
 GV_PRINTF(1, 2) static enum outcome usage(const char *format, ...)
 {
@@ -82,7 +86,14 @@ struct values {
     const char *sort;
     const char *limit;
     char url[GV_URI_BYTES_MAX]; /* `endpoint` with scheme and port */
+    json_t *given;              /* owned; the long names of the flags, as keys */
 };
+
+static void note_given(struct values *values, const char *arg)
+{
+    const char *name = strcmp(arg, "-w") == 0 ? "--watch" : arg;
+    json_object_setn_new(values->given, name, strcspn(name, "="), json_true());
+}
 
 /* If argv[*at] is a flag with a value, store the value and return 1. 0: it is not; -1: the value is
  * missing. */
@@ -176,8 +187,8 @@ static bool read_seconds(const char *flag, const char *text, uint64_t *ms)
 {
     char *end = NULL;
     double seconds = strtod(text, &end);
-    if (end == text || *end != '\0' || !(seconds >= 0.1 && seconds <= 600)) {
-        (void)usage("%s '%s' is not a number of seconds from 0.1 to 600", flag, text);
+    if (end == text || *end != '\0' || !(seconds >= 0.1 && seconds <= SECONDS_MAX)) {
+        (void)usage("%s '%s' is not a number of seconds from 0.1 to %d", flag, text, SECONDS_MAX);
         return false;
     }
     *ms = (uint64_t)(seconds * 1000);
@@ -203,8 +214,7 @@ static enum outcome apply_terminal(const struct values *values, const struct con
     return OUTCOME_OK;
 }
 
-static enum outcome apply_selection(const struct values *values, const char *command,
-                                    struct selection *selection)
+static enum outcome apply_selection(const struct values *values, struct selection *selection)
 {
     uint64_t limit = 0;
     if (values->limit != NULL && !gv_slice_to_u64(gv_slice_text(values->limit), &limit)) {
@@ -212,10 +222,6 @@ static enum outcome apply_selection(const struct values *values, const char *com
     }
     selection->sort = values->sort;
     selection->limit = values->limit != NULL && limit == 0 ? SIZE_MAX : (size_t)limit;
-    if (selection_is_given(selection) && command_of(command) != NULL &&
-        !selection_is_allowed(command)) {
-        return usage("%s takes no --filter, --sort or --limit", command);
-    }
     return OUTCOME_OK;
 }
 
@@ -261,7 +267,9 @@ static enum outcome apply(struct values *values, struct context *context)
     return OUTCOME_OK;
 }
 
-static enum outcome run(const struct context *context, const char *name)
+/* Is there such a command, and does it act on all its words and flags? */
+static enum outcome check(const struct values *values, const struct context *context,
+                          const char *name)
 {
     const struct command *command = command_of(name);
     if (command == NULL) {
@@ -270,19 +278,26 @@ static enum outcome run(const struct context *context, const char *name)
     if (context->arg_count > 0 && !command->takes_words) {
         return usage("%s takes no argument: '%s'", name, context->args[0]);
     }
-    bool shows_one_node = command->run == events_command || command->run == tree_command ||
-                          (command->run == nodes_command && !context->wide);
-    if (context->all_nodes && shows_one_node && context->arg_count == 0) {
-        print_error("%s ignores --all-nodes; choose the node with --endpoint", name);
+    bool takes_all = true;
+    for (void *at = json_object_iter(values->given); at != NULL;
+         at = json_object_iter_next(values->given, at)) {
+        takes_all &= command_takes_flag(name, context, json_object_iter_key(at));
     }
+    if (!takes_all) {
+        return OUTCOME_USAGE;
+    }
+    if (json_object_get(values->given, "--interval") != NULL && !context->watch &&
+        command->run != top_command) {
+        return usage("--interval is the time between the runs of --watch; add that flag");
+    }
+    return OUTCOME_OK;
+}
+
+static enum outcome run(const struct context *context, const struct command *command)
+{
     bool is_live = command->run == top_command && terminal_is_screen() && !context->json;
     if (!context->watch && !is_live) {
         return command->run(context);
-    }
-    if (!watch_is_allowed(context, name)) {
-        return usage("--watch repeats only commands that show a state, as status does; run this %s "
-                     "command without it",
-                     name);
     }
     print_json_in_one_line();
     return watch_command(context, command->run);
@@ -321,6 +336,8 @@ static bool take_switch(const char *arg, struct context *context)
         context->watch = true;
     } else if (strcmp(arg, "--force") == 0) {
         context->force = true;
+    } else if (strcmp(arg, "--revoke") == 0) {
+        context->revoke = true;
     } else if (strcmp(arg, "--no-wait") == 0) {
         context->no_wait = true;
     } else if (strcmp(arg, "--no-headers") == 0) {
@@ -396,18 +413,67 @@ static enum outcome carry_out(struct values *values, struct context *context, co
         /* Variables that were set for a real cluster must not keep the demo from running. */
         values->key_file = values->cert = values->key = NULL;
     }
-    enum outcome outcome = apply(values, context);
+    enum outcome outcome = check(values, context, command);
+    if (outcome == OUTCOME_OK) {
+        outcome = apply(values, context);
+    }
     if (outcome == OUTCOME_OK) {
         outcome = apply_wait(values, command, context);
     }
     if (outcome == OUTCOME_OK) {
-        outcome = apply_selection(values, command, &context->selection);
+        outcome = apply_selection(values, &context->selection);
     }
     if (outcome == OUTCOME_OK) {
-        outcome = run(context, command);
+        outcome = run(context, command_of(command));
     }
     free(context->api_key);
     return outcome;
+}
+
+static enum outcome parse_and_run(struct values *values, int argc, char **argv)
+{
+    struct context context = {.headers = true, .args = argv};
+    const char *command = NULL;
+    struct help_flags help = {0};
+    for (int at = 1; at < argc; at++) {
+        const char *arg = argv[at];
+        if (strcmp(arg, "--") == 0 && is_demo(command)) {
+            context.node_options = argv + at + 1;
+            context.node_option_count = (size_t)(argc - at - 1);
+            break;
+        }
+        int taken = take_value(values, argc, argv, &at);
+        if (taken < 0) {
+            return usage("%s needs a value", arg);
+        }
+        if (values->filter != NULL) {
+            if (context.selection.filter_count == SELECTION_FILTERS_MAX) {
+                return usage("--filter may be given %d times", SELECTION_FILTERS_MAX);
+            }
+            context.selection.filters[context.selection.filter_count++] = values->filter;
+            values->filter = NULL;
+        }
+        if (taken > 0 || take_switch(arg, &context)) {
+            note_given(values, arg);
+            continue;
+        }
+        if (take_help(arg, &help)) {
+            continue;
+        }
+        bool lists_components = strcmp(arg, "--version-verbose") == 0;
+        if (lists_components || strcmp(arg, "--version") == 0) {
+            printf("vinectl " GV_VERSION "\n%s", lists_components ? gv_components_text() : "");
+            return OUTCOME_OK;
+        }
+        if (arg[0] == '-' && arg[1] != '\0') {
+            return refuse_unknown("flag", arg);
+        } else if (command == NULL) {
+            command = arg;
+        } else {
+            context.args[context.arg_count++] = argv[at]; /* args is argv; overwrites parsed ones */
+        }
+    }
+    return carry_out(values, &context, command, help);
 }
 
 int main(int argc, char **argv)
@@ -422,47 +488,10 @@ int main(int argc, char **argv)
         .output = "table",
         .interval = "2",
         .color = "auto",
-        .nodes = "1"};
-    struct context context = {.headers = true, .args = argv};
-    const char *command = NULL;
-    struct help_flags help = {0};
+        .nodes = "1",
+        .given = json_object()};
     gv_log_set_level(GV_LOG_ERROR);
-    for (int at = 1; at < argc; at++) {
-        const char *arg = argv[at];
-        if (strcmp(arg, "--") == 0 && is_demo(command)) {
-            context.node_options = argv + at + 1;
-            context.node_option_count = (size_t)(argc - at - 1);
-            break;
-        }
-        int taken = take_value(&values, argc, argv, &at);
-        if (taken < 0) {
-            return (int)usage("%s needs a value", arg);
-        }
-        if (values.filter != NULL) {
-            if (context.selection.filter_count == SELECTION_FILTERS_MAX) {
-                return (int)usage("--filter may be given %d times", SELECTION_FILTERS_MAX);
-            }
-            context.selection.filters[context.selection.filter_count++] = values.filter;
-            values.filter = NULL;
-        }
-        if (taken > 0 || take_help(arg, &help)) {
-            continue;
-        }
-        bool lists_components = strcmp(arg, "--version-verbose") == 0;
-        if (lists_components || strcmp(arg, "--version") == 0) {
-            printf("vinectl " GV_VERSION "\n%s", lists_components ? gv_components_text() : "");
-            return OUTCOME_OK;
-        }
-        if (take_switch(arg, &context)) {
-            continue;
-        }
-        if (arg[0] == '-' && arg[1] != '\0') {
-            return (int)refuse_unknown("flag", arg);
-        } else if (command == NULL) {
-            command = arg;
-        } else {
-            context.args[context.arg_count++] = argv[at]; /* args is argv; overwrites parsed ones */
-        }
-    }
-    return (int)carry_out(&values, &context, command, help);
+    enum outcome outcome = parse_and_run(&values, argc, argv);
+    json_decref(values.given);
+    return (int)outcome;
 }

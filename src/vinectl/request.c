@@ -88,7 +88,7 @@ json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum ou
     }
     bool is_report = fetch->status == 409 && json_object_get(json, "reasons") != NULL; /* reload */
     if ((fetch->status != 200 && fetch->status != 202 && !is_report) || json == NULL) {
-        snprintf(error, ERROR_BYTES, "%s%.*s: responded with %u %.200s%s", fetch->url,
+        snprintf(error, ERROR_BYTES, "%s%.*s: responded with %u %.320s%s", fetch->url,
                  (int)strcspn(fetch->path, "?"), fetch->path, (unsigned)fetch->status,
                  message[0] != '\0' ? message : "(is this a grapevine node?)",
                  fetch->status == 404 && message[0] != '\0' && fetch->method == NULL

@@ -34,18 +34,6 @@ struct row {
     const struct order *order;
 };
 
-bool selection_is_allowed(const char *command)
-{
-    static const char *const commands[] = {"events", "workers", "nodes", "explain",
-                                           "models", "tenants", "cache", "sessions"};
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        if (strcmp(commands[i], command) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* ---- reading the flags ---- */
 
 /* false: a message was printed. */

@@ -14,9 +14,6 @@ static inline bool selection_is_given(const struct selection *selection)
     return selection->filter_count > 0 || selection->sort != NULL || selection->limit > 0;
 }
 
-/** Does the command of this name have a table that can be selected from? */
-bool selection_is_allowed(const char *command);
-
 /**
  * Leave in `table` the selected rows, in their order. `items` is NULL, or an array with one item
  * for each row, which is changed alike. false: a column does not exist, and a message was printed.

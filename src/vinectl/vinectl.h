@@ -43,6 +43,7 @@ struct context {
     bool wide;               /* -o wide: more columns */
     bool deep;               /* --deep */
     bool force;              /* --force of models */
+    bool revoke;             /* --revoke of models */
     const char *after;       /* --after of models fallback; NULL: none */
     bool no_wait;            /* --no-wait of workers */
     bool gone;               /* --gone of nodes forget */

@@ -30,22 +30,6 @@
 static struct termios usual_mode;
 static bool has_keyboard;
 
-bool watch_is_allowed(const struct context *context, const char *command)
-{
-    static const char *const readers[] = {
-        "status", "events", "top",      "nodes",  "reachability", "gossip",  "workers", "tree",
-        "diff",   "keys",   "settings", "config", "models",       "tenants", "sessions"};
-    bool only_lists = context->arg_count == 0 || strcmp(context->args[0], "list") == 0;
-    for (size_t i = 0; i < sizeof readers / sizeof readers[0]; i++) {
-        if (strcmp(command, readers[i]) == 0) {
-            /* The words of these are a filter. */
-            return only_lists || strcmp(command, "config") == 0 ||
-                   strcmp(command, "tenants") == 0 || strcmp(command, "sessions") == 0;
-        }
-    }
-    return false;
-}
-
 static bool is_final(enum outcome outcome)
 {
     return outcome == OUTCOME_USAGE || outcome == OUTCOME_REFUSED;

@@ -10,9 +10,6 @@
 
 #include "vinectl/vinectl.h"
 
-/** Does the command only read, so that it may be repeated? */
-bool watch_is_allowed(const struct context *context, const char *command);
-
 /** Returns the outcome of the last run. */
 enum outcome watch_command(const struct context *context, command_fn command);
 

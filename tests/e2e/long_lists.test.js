@@ -43,8 +43,8 @@ it('names what is wrong with a selection', async () => {
   expectRun(await run('workers', '--filter', 'colour=red', '-o', 'json'), 2, /no column 'colour'/);
   expectRun(await run('workers', '--sort', 'model:up'), 2, /COLUMN:asc/);
   expectRun(await run('workers', '--limit', '-1'), 2, /not a number of rows/);
-  expectRun(await run('workers', 'drain', small.url, '--filter', 'x'), 2, /takes one worker/);
-  expectRun(await run('diff', '--limit', '1'), 2, /diff takes no --filter/);
+  expectRun(await run('workers', 'drain', small.url, '--filter', 'x'), 2, /workers drain takes no --filter/);
+  expectRun(await run('diff', '--limit', '1'), 2, /diff takes no --limit/);
   expectRun(await run('workers', ...filters(16)), 1);
   expectRun(await run('workers', ...filters(17)), 2, /16 times/);
 });

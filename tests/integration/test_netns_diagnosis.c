@@ -150,8 +150,8 @@ static void a_node_without_a_route_to_an_engine_is_named_by_every_node(void)
     CU_ASSERT_TRUE(said("fail on 1 of 3 nodes (node-b)"));
     CU_ASSERT_EQUAL(ask("10.77.0.1", "workers", "--all-nodes"), 1);
     CU_ASSERT_TRUE(said("DEGRADED: 1 of 3 nodes lack workers: node-b"));
-    CU_ASSERT_EQUAL(ask("10.77.0.1", "events", "--all-nodes"), 0);
-    CU_ASSERT_TRUE(said("events ignores --all-nodes"));
+    CU_ASSERT_EQUAL(ask("10.77.0.1", "events", "--all-nodes"), 2);
+    CU_ASSERT_TRUE(said("events takes no --all-nodes"));
 
     /* An engine that no node reaches is itself the likely fault. */
     gv_lan_run(&cluster.lan, 0, "iptables -A OUTPUT -p tcp --dport 9001 -j DROP");

@@ -405,6 +405,10 @@ static enum outcome change_use(const struct context *context, const char *path,
 enum outcome keys_command(const struct context *context)
 {
     const char *verb = context->arg_count == 0 ? "" : context->args[0];
+    if (context->json && (strcmp(verb, "generate") == 0 || strcmp(verb, "edit") == 0)) {
+        print_error("keys %s prints only text; run it without -o json", verb);
+        return OUTCOME_USAGE;
+    }
     if (strcmp(verb, "generate") == 0 && context->arg_count <= 2) {
         return generate(context);
     }

@@ -302,6 +302,9 @@ static enum outcome change(const struct context *context, json_t *edit)
     enum outcome outcome = OUTCOME_OK;
     bool is_unset = flag_of(edit, "unset");
     json_object_set_new(edit, "force", json_boolean(context->force));
+    if (context->revoke) { /* nodes up to 0.7.0 refuse the member */
+        json_object_set_new(edit, "revoke", json_true());
+    }
     char *text = json_dumps(edit, JSON_COMPACT);
     json_decref(edit);
     if (text == NULL) {
@@ -374,10 +377,6 @@ enum outcome models_command(const struct context *context)
     const char *verb = count > 0 ? args[0] : "list";
     if (strcmp(verb, "fallback") == 0 && count >= 2) {
         return fallback(context);
-    }
-    if (context->after != NULL) {
-        print_error("--after belongs to models fallback");
-        return OUTCOME_USAGE;
     }
     if (strcmp(verb, "list") == 0 && count <= 1) {
         return list(context);

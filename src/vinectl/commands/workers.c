@@ -348,11 +348,6 @@ static enum outcome list_all(const struct context *context)
 
 enum outcome workers_command(const struct context *context)
 {
-    if (context->arg_count > 0 && selection_is_given(&context->selection)) {
-        print_error("--filter, --sort and --limit are for the list; workers %s takes one worker",
-                    context->args[0]);
-        return OUTCOME_USAGE;
-    }
     return context->arg_count > 0 ? worker_verb(context)
            : context->all_nodes   ? list_all(context)
                                   : list_one(context);

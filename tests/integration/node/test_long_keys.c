@@ -57,7 +57,7 @@ static void a_worker_key_reaches_the_engine_whole_from_every_node_and_after_a_re
     write_key('2');
     gv_process_kill(&engine->process);
     for (size_t i = 0; i < world.node_count; i++) {
-        CU_ASSERT_EQUAL(run(world.nodes[i].port, ARGS("reload", "--one-node")), 0);
+        CU_ASSERT_EQUAL(run(world.nodes[i].port, ARGS("reload")), 0);
     }
     gv_world_restart_worker(&world, engine);
     for (size_t i = 0; i < world.node_count; i++) {

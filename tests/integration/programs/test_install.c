@@ -149,6 +149,12 @@ static void bash_completes_flags_values_and_commands(void)
                                   "try 'cache config' vinectl c\n"
                                   "try 'top' vinectl to\n"
                                   "try '--watch' vinectl workers --wa\n"
+                                  "try '' vinectl workers drain URL --wa\n"
+                                  "try '--no-wait' vinectl workers drain URL --no\n"
+                                  "try '' vinectl models alias a b --te\n"
+                                  "try '--tenant' vinectl explain --te\n"
+                                  "try '--gone' vinectl nodes forget --g\n"
+                                  "try '' vinectl nodes --g\n"
                                   "try 'never' vinectl --color n\n"
                                   "try 'wide' vinectl nodes -o w\n"
                                   "try 'usr' vinectl explain u\n"),

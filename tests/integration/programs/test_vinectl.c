@@ -233,8 +233,9 @@ static void a_usage_error_is_named_and_exits_with_2(void)
     CU_ASSERT_EQUAL(run(1, ARGS("--colour", "status")), 2);
     CU_ASSERT_TRUE(said("there is no flag '--colour'; did you mean --color?"));
     CU_ASSERT_EQUAL(run(1, ARGS("--timeout", "0.09", "status")), 2);
-    CU_ASSERT_TRUE(said("0.1 to 600"));
-    CU_ASSERT_EQUAL(run(1, ARGS("--timeout", "601", "status")), 2);
+    CU_ASSERT_TRUE(said("0.1 to 86400"));
+    CU_ASSERT_EQUAL(run(1, ARGS("--timeout", "86401", "status")), 2);
+    CU_ASSERT_EQUAL(run(1, ARGS("--timeout", "86400", "status")), 3);
     CU_ASSERT_EQUAL(run(1, ARGS("explain")), 2);
     CU_ASSERT_EQUAL(run(1, ARGS("wait")), 2);
     CU_ASSERT_EQUAL(run(1, ARGS("wait", "--for", "godot")), 2);

@@ -201,8 +201,8 @@ static void mistakes_are_named_with_what_to_do(void)
     CU_ASSERT_EQUAL(run(fake->port, ARGS("--endpoint", port + 1, "nodes")), 2);
     CU_ASSERT_TRUE(said("is not HOST:PORT"));
     CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--width", "19")), 2);
-    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--interval", "0.09")), 2);
-    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--interval", "601")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "-w", "--interval", "0.09")), 2);
+    CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "-w", "--interval", "86401")), 2);
     CU_ASSERT_EQUAL(run(fake->port, ARGS("nodes", "--color", "red")), 2);
     CU_ASSERT_EQUAL(run(fake->port, ARGS("stauts")), 2);
     CU_ASSERT_TRUE(said("there is no command 'stauts'; did you mean status?"));
