@@ -61,6 +61,11 @@ struct gv_allowlist gv_allowlist_of(const struct gv_config *config, struct gv_sl
     return row != NULL ? row->list : gv_allowlist_default(config);
 }
 
+struct gv_slice gv_allowlist_tenant(const struct gv_config *config, size_t index)
+{
+    return config->allowlists[index].tenant;
+}
+
 /* Does `name` have a path segment ".." that ends where the prefix of `stem` bytes does, or later?
  * An earlier one, slash included, is what the operator has written. */
 static bool climbs_behind(struct gv_slice name, size_t stem)

@@ -16,6 +16,7 @@
 #include "grapevine/base/mem_limit.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/net/resident.h"
+#include "grapevine/proxy/access/lockouts.h"
 #include "main/node_internal.h"
 #include "main/notify.h"
 
@@ -234,16 +235,34 @@ static enum gv_err make_parts(struct reload *reload)
     return err;
 }
 
+/* The new lists count for the old rules too, so a tenant may lose what is taken out of its list. */
+static bool locks_tenants_out(const struct reload *reload, char why[GV_NAMES_WHY_BYTES])
+{
+    struct gv_node *node = reload->node;
+    struct gv_names *next;
+    if (!gv_mesh_preview_options(node->mesh, &reload->next->config, &next)) {
+        return false;
+    }
+    const struct gv_registry_view *view = gv_registry_acquire(node->registry);
+    bool locks_out = gv_lockout_would_follow(&reload->next->config, view, next, why);
+    gv_registry_release(node->registry, view);
+    gv_names_free(next);
+    return locks_out;
+}
+
 /* The access log comes last, because only opening it shows that it can be used. */
 static void prepare(struct reload *reload)
 {
     const struct gv_config *config = &reload->next->config;
     char why[GV_DISCOVERY_WHY_BYTES];
+    char loss[GV_NAMES_WHY_BYTES];
     enum gv_err err = make_parts(reload);
     if (reload->next->number > GENERATIONS_MAX) {
         refuse(reload, "the configuration was changed %d times; restart the node", GENERATIONS_MAX);
     } else if (err != GV_OK) {
         refuse(reload, "policies or limits cannot be made: %s", gv_err_text(err));
+    } else if (reload->changes[GV_RELOAD_NAMES] && locks_tenants_out(reload, loss)) {
+        refuse(reload, "%s, or restart if that is meant", loss);
     } else if (reload->changes[GV_RELOAD_WORKERS] && !gv_discovery_test(config)) {
         refuse(reload, "service discovery cannot use its files; the node's log says why");
     } else if (reload->changes[GV_RELOAD_WORKERS] &&

@@ -165,7 +165,7 @@ const ofNodes = {
 const RULES_PATH = '/grapevine/v1/models';
 const setRule = (ruleOf) => (cluster, random) =>
   cluster.admin(random, 'POST', RULES_PATH,
-    { name: 'moving', force: true, ...ruleOf(random.shuffled(NAMES.moving.models), random) });
+    { name: 'moving', force: true, revoke: true, ...ruleOf(random.shuffled(NAMES.moving.models), random) });
 
 const ofRules = {
   'alias set': setRule(([model]) => ({ targets: [{ model }], fallbacks: [] })),
@@ -174,8 +174,8 @@ const ofRules = {
   // A node refuses to unset a rule that it does not have, so it gets one first.
   'rule unset': (cluster, random) => eventually(async () => {
     const node = random.oneOf(cluster.nodes);
-    await node.admin('POST', RULES_PATH, { name: 'moving', force: true, targets: [{ model: 'large' }] });
-    await node.admin('POST', RULES_PATH, { name: 'moving', unset: true });
+    await node.admin('POST', RULES_PATH, { name: 'moving', force: true, revoke: true, targets: [{ model: 'large' }] });
+    await node.admin('POST', RULES_PATH, { name: 'moving', revoke: true, unset: true });
   }),
 };
 

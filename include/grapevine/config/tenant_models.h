@@ -25,6 +25,9 @@ struct gv_allowlist gv_allowlist_of(const struct gv_config *config, struct gv_sl
 /** The list of a tenant that has none of its own. */
 struct gv_allowlist gv_allowlist_default(const struct gv_config *config);
 
+/** The tenant of the list at `index`, below config->allowlist_count; "*" for the default list. */
+struct gv_slice gv_allowlist_tenant(const struct gv_config *config, size_t index);
+
 /** Does the list have `name`, or a prefix of it with at least `least_bytes`? A prefix that is not
  * empty does not match a name whose rest has the path segment "..". */
 bool gv_allowlist_matches(const struct gv_allowlist *list, struct gv_slice name,

@@ -37,4 +37,12 @@ json_t *gv_mesh_model_rules(struct gv_mesh *mesh);
 GV_MUST_USE enum gv_err gv_mesh_edit_rule(struct gv_mesh *mesh, const json_t *edit,
                                           uint64_t *version_ms, char why[GV_NAMES_WHY_BYTES]);
 
+/**
+ * The table that would be in force after `edit`, or with the options of `config`. Nothing is
+ * changed. The caller frees it. false: the change would be refused, or memory is lacking.
+ */
+bool gv_mesh_preview_edit(struct gv_mesh *mesh, const json_t *edit, struct gv_names **table);
+bool gv_mesh_preview_options(struct gv_mesh *mesh, const struct gv_config *config,
+                             struct gv_names **table);
+
 #endif

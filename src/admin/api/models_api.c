@@ -8,6 +8,7 @@
 #include "admin/json_input.h"
 #include "grapevine/base/log.h"
 #include "grapevine/mesh/model_rules.h"
+#include "grapevine/proxy/access/lockouts.h"
 #include "grapevine/routing/estimation/demand.h"
 #include "grapevine/routing/workers/departed_models.h"
 
@@ -71,15 +72,15 @@ void gv_models_api_list(const struct gv_admin_parts *parts, const struct gv_admi
 static bool has_known_members(json_t *edit, struct gv_response *response)
 {
     static const char *const known[] = {"name",  "targets", "fallbacks", "fallback_wait_ms",
-                                        "unset", "force"};
+                                        "unset", "force",   "revoke"};
     size_t count = 0;
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
         count += json_object_get(edit, known[i]) != NULL;
     }
     if (count != json_object_size(edit)) {
-        gv_response_problem(
-            response, GV_PROBLEM_BAD_FIELD,
-            "the body may only have name, targets, fallbacks, fallback_wait_ms, unset and force");
+        gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
+                            "the body may only have name, targets, fallbacks, fallback_wait_ms, "
+                            "unset, force and revoke");
     }
     return count == json_object_size(edit);
 }
@@ -96,6 +97,30 @@ static bool is_switch(const json_t *edit, const char *name, struct gv_response *
     return true;
 }
 
+/* An edit that is wrong in itself passes here, so that it gets the more telling error. */
+static bool spares_tenants(const struct gv_admin_parts *parts, const json_t *edit,
+                           struct gv_response *response)
+{
+    struct gv_names *next;
+    char why[GV_NAMES_WHY_BYTES];
+    if (json_is_true(json_object_get(edit, "revoke")) ||
+        !gv_mesh_preview_edit(parts->mesh, edit, &next)) {
+        return true;
+    }
+    const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
+    bool locks_out = gv_lockout_would_follow(parts->shared->config, view, next, why);
+    gv_registry_release(parts->shared->registry, view);
+    gv_names_free(next);
+    if (locks_out) {
+        /* Error tenant_locked_out: With this rule, a tenant could no longer use a name or its
+         * fallback. Remedy: Add the model to the tenant's `--tenant-models` first, or send
+         * `revoke`. */
+        gv_response_error(response, 400, "tenant_locked_out",
+                          "%s, or give --revoke if that is meant", why);
+    }
+    return !locks_out;
+}
+
 void gv_models_api_edit(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
@@ -103,7 +128,8 @@ void gv_models_api_edit(const struct gv_admin_parts *parts, const struct gv_admi
     uint64_t version_ms;
     json_t *edit = gv_request_json(request, response);
     if (edit == NULL || !has_known_members(edit, response) || !is_switch(edit, "unset", response) ||
-        !is_switch(edit, "force", response)) {
+        !is_switch(edit, "force", response) || !is_switch(edit, "revoke", response) ||
+        !spares_tenants(parts, edit, response)) {
         json_decref(edit);
         return;
     }

@@ -22,7 +22,8 @@
 
 #include "admin/admin_internal.h"
 
-/** Report the workers that this node cannot use, and its limits that apply to nobody. */
+/** Report the workers that this node cannot use, its limits that apply to nobody, and the names
+ * that tenants cannot use. */
 void gv_doctor_check_node(const struct gv_admin_parts *parts,
                           const struct gv_admin_request *request, struct gv_response *response);
 

@@ -8,6 +8,7 @@
 #include "grapevine/admin/discovery.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
+#include "grapevine/proxy/access/lockouts.h"
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/workers/loopback.h"
 
@@ -152,6 +153,49 @@ static void check_limits(const struct gv_config *config, const struct gv_registr
     json_decref(models);
 }
 
+/* ---- allowlists ---- */
+
+static void check_refusals(const struct gv_config *config, const struct gv_registry_view *view,
+                           json_t *findings)
+{
+    struct gv_lockout recent[GV_LOCKOUTS_MAX];
+    uint32_t count = gv_lockouts_recent(gv_clock_us() / 1000, recent);
+    for (const struct gv_lockout *at = recent; at < recent + count; at++) {
+        struct gv_allowlist list = gv_allowlist_of(config, gv_slice_text(at->tenant));
+        char detail[GV_TENANT_NAME_MAX + 32];
+        (void)snprintf(detail, sizeof detail, "tenant %.*s has asked for it", GV_TENANT_NAME_MAX,
+                       at->tenant);
+        if (gv_lockout_holds(&list, view, at->name)) {
+            add(findings, GV_FINDING_LOCKED_OUT, at->name, detail);
+        }
+    }
+}
+
+/* A name that some tenants cannot use may be another team's, and is worth only a note. One that
+ * no caller can use is a fault. */
+static void check_name(const struct gv_config *config, const struct gv_registry_view *view,
+                       const char *name, json_t *findings)
+{
+    bool has_user = config->api_keys.count > 0 || config->tenant_api_keys.count == 0;
+    struct gv_slice excluded = {};
+    for (size_t i = 0; i < config->allowlist_count && !(has_user && excluded.len > 0); i++) {
+        struct gv_slice tenant = gv_allowlist_tenant(config, i);
+        struct gv_allowlist list = gv_allowlist_of(config, tenant);
+        if (!gv_lockout_holds(&list, view, name)) {
+            has_user = true;
+        } else if (excluded.len == 0) {
+            excluded = tenant;
+        }
+    }
+    if (excluded.len > 0) {
+        char detail[GV_TENANT_NAME_MAX + 32];
+        (void)snprintf(detail, sizeof detail, "for example, not tenant %.*s", (int)excluded.len,
+                       (const char *)excluded.data);
+        add(findings, has_user ? GV_FINDING_NOT_FOR_ALL : GV_FINDING_LOCKED_OUT, name,
+            has_user ? detail : "no tenant can use it");
+    }
+}
+
 void gv_doctor_check_node(const struct gv_admin_parts *parts,
                           const struct gv_admin_request *request, struct gv_response *response)
 {
@@ -168,6 +212,10 @@ void gv_doctor_check_node(const struct gv_admin_parts *parts,
     check_workers(shared->load, view, findings);
     check_providers(view->providers, findings);
     check_limits(shared->config, view, findings);
+    check_refusals(shared->config, view, findings);
+    for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
+        check_name(shared->config, view, gv_names_get(view->names, i)->name, findings);
+    }
     gv_registry_release(shared->registry, view);
     gv_response_json(response, 200,
                      json_pack("{s:s, s:o}", "node", shared->node_name, "findings", findings));

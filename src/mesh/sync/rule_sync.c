@@ -261,9 +261,9 @@ void gv_model_rules_free(struct gv_mesh *mesh)
 
 /* ---- edits ---- */
 
-/* `rule` NULL: the setting of `name` is removed. */
+/* `rule` NULL: the setting of `name` is removed. The caller frees `*made`, the new table. */
 static bool is_allowed(struct gv_mesh *mesh, const char *name, const struct gv_name_rule *rule,
-                       bool is_forced, char *why)
+                       bool is_forced, struct gv_names **made, char *why)
 {
     struct gv_model_rules *rules = mesh->model_rules;
     json_t *settings = json_copy(rules->settings);
@@ -282,9 +282,40 @@ static bool is_allowed(struct gv_mesh *mesh, const char *name, const struct gv_n
         is_good = !gv_rule_adds_fault(rules->table, table, name, models, why);
         json_decref(models);
     }
-    gv_names_free(table);
+    *made = table;
     json_decref(settings);
     return is_good;
+}
+
+/* Make the rule and the table that `edit` asks for. The caller frees `*table`, also after false.
+ * The lock is held. */
+static bool read_edit(struct gv_mesh *mesh, const json_t *edit, struct gv_name_rule *rule,
+                      struct gv_names **table, char *why)
+{
+    struct gv_model_rules *rules = mesh->model_rules;
+    const char *name = json_string_value(json_object_get(edit, "name"));
+    bool is_unset = json_is_true(json_object_get(edit, "unset"));
+    *table = NULL;
+    if (name == NULL) {
+        SAY(why, "the body must be an object with the 'name' of a rule");
+        return false;
+    }
+    const struct gv_name_rule *old = gv_names_find(rules->table, gv_slice_text(name));
+    const json_t *fallbacks = json_object_get(edit, "fallbacks");
+    if (json_is_array(fallbacks) && json_array_size(fallbacks) == 0 &&
+        json_object_get(edit, "targets") == NULL && (old == NULL || old->target_count == 0)) {
+        SAY(why, "'%.200s' would have no rule left; unset it instead", name);
+        return false;
+    }
+    *rule = old != NULL && !is_unset ? *old : (struct gv_name_rule){.name = name};
+    if (is_unset && json_object_get(rules->settings, name) == NULL) {
+        SAY(why, "'%.255s' %s", name,
+            old == NULL ? "is not set" : "comes from the options; remove it there and reload");
+        return false;
+    }
+    return (is_unset || gv_rule_read(edit, rule, why)) &&
+           is_allowed(mesh, name, is_unset ? NULL : rule,
+                      json_is_true(json_object_get(edit, "force")), table, why);
 }
 
 static enum gv_err carry_out(struct gv_mesh *mesh, const json_t *edit, char *why)
@@ -292,27 +323,11 @@ static enum gv_err carry_out(struct gv_mesh *mesh, const json_t *edit, char *why
     struct gv_model_rules *rules = mesh->model_rules;
     const char *name = json_string_value(json_object_get(edit, "name"));
     struct gv_shared_record stamp = {.deleted = json_is_true(json_object_get(edit, "unset"))};
-    if (name == NULL) {
-        SAY(why, "the body must be an object with the 'name' of a rule");
-        return GV_EINVAL;
-    }
-    const struct gv_name_rule *old = gv_names_find(rules->table, gv_slice_text(name));
-    const json_t *fallbacks = json_object_get(edit, "fallbacks");
-    if (json_is_array(fallbacks) && json_array_size(fallbacks) == 0 &&
-        json_object_get(edit, "targets") == NULL && (old == NULL || old->target_count == 0)) {
-        SAY(why, "'%.200s' would have no rule left; unset it instead", name);
-        return GV_EINVAL;
-    }
-    struct gv_name_rule rule =
-        old != NULL && !stamp.deleted ? *old : (struct gv_name_rule){.name = name};
-    if (stamp.deleted && json_object_get(rules->settings, name) == NULL) {
-        SAY(why, "'%.255s' %s", name,
-            old == NULL ? "is not set" : "comes from the options; remove it there and reload");
-        return GV_EINVAL;
-    }
-    if ((!stamp.deleted && !gv_rule_read(edit, &rule, why)) ||
-        !is_allowed(mesh, name, stamp.deleted ? NULL : &rule,
-                    json_is_true(json_object_get(edit, "force")), why)) {
+    struct gv_name_rule rule;
+    struct gv_names *table;
+    bool is_good = read_edit(mesh, edit, &rule, &table, why);
+    gv_names_free(table);
+    if (!is_good) {
         return GV_EINVAL;
     }
     enum gv_err err = gv_rule_put(mesh->gossip, &rule, stamp, gv_mesh_now());
@@ -366,6 +381,37 @@ enum gv_err gv_mesh_edit_rule(struct gv_mesh *mesh, const json_t *edit, uint64_t
     rules->edit = NULL;
     gv_mutex_unlock(&rules->lock);
     return err;
+}
+
+bool gv_mesh_preview_edit(struct gv_mesh *mesh, const json_t *edit, struct gv_names **table)
+{
+    struct gv_name_rule rule;
+    char why[GV_NAMES_WHY_BYTES];
+    gv_mutex_lock(&mesh->model_rules->lock);
+    bool is_good = read_edit(mesh, edit, &rule, table, why);
+    gv_mutex_unlock(&mesh->model_rules->lock);
+    if (!is_good) {
+        gv_names_free(*table);
+        *table = NULL;
+    }
+    return is_good;
+}
+
+bool gv_mesh_preview_options(struct gv_mesh *mesh, const struct gv_config *config,
+                             struct gv_names **table)
+{
+    struct gv_names *options;
+    char why[GV_NAMES_WHY_BYTES];
+    uint32_t left_out;
+    *table = NULL;
+    if (!gv_model_option_table(config, &options, why)) {
+        return false;
+    }
+    gv_mutex_lock(&mesh->model_rules->lock);
+    *table = make_table(options, mesh->model_rules->settings, &left_out);
+    gv_mutex_unlock(&mesh->model_rules->lock);
+    gv_names_free(options);
+    return left_out != UINT32_MAX;
 }
 
 enum gv_err gv_mesh_set_option_rules(struct gv_mesh *mesh, const struct gv_config *config)

@@ -7,6 +7,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/http/splice.h"
 #include "grapevine/net/loop.h"
+#include "grapevine/proxy/access/lockouts.h"
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "proxy/place/queue/exemption.h"
@@ -211,6 +212,7 @@ static enum gv_err make_options(const struct gv_model_plans_input *input,
         return GV_ENOMEM;
     }
     if (choices.count == 0) {
+        gv_lockouts_add(input->tenant, rule, gv_clock_us() / 1000);
         *problem = GV_PROBLEM_NO_MODEL;
         return GV_EINVAL;
     }

@@ -42,6 +42,7 @@ struct gv_model_plans_input {
     const struct gv_proxy_shared *shared;
     const struct gv_registry_view *view;
     struct gv_allowlist allowlist; /* of the caller */
+    struct gv_slice tenant;        /* whose refusals are remembered; empty in a dry run */
     enum gv_api api;
     const struct gv_prompt *prompt;
     struct gv_slice body;

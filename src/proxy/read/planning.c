@@ -31,6 +31,7 @@ struct reading {
     const struct gv_proxy_shared *shared; /* borrowed, as all pointers here */
     const struct gv_registry_view *view;
     struct gv_allowlist allowlist;
+    struct gv_slice tenant;
     struct gv_prompt_reader *reader;
     struct gv_buf *text; /* working memory */
     enum gv_api api;
@@ -115,6 +116,7 @@ static enum gv_problem read_body(const struct reading *reading)
     struct gv_model_plans_input input = {.shared = reading->shared,
                                          .view = reading->view,
                                          .allowlist = reading->allowlist,
+                                         .tenant = reading->tenant,
                                          .api = reading->api,
                                          .prompt = reading->prompt,
                                          .body = body,
@@ -203,6 +205,7 @@ struct gv_planning {
     struct gv_session_sender sender;
     uint64_t body_fingerprint;
     char detail[GV_PROMPT_DETAIL_BYTES];
+    char tenant[GV_TENANT_NAME_MAX];
     struct gv_allowlist allowlist;
     char patterns[]; /* a copy of those of `allowlist`, which a reload may free meanwhile */
 };
@@ -220,6 +223,7 @@ static void read_once(struct gv_planning *planning)
     struct reading reading = {.shared = shared,
                               .view = planning->view,
                               .allowlist = planning->allowlist,
+                              .tenant = gv_slice_text(planning->tenant),
                               .reader = reader,
                               .text = &text,
                               .api = planning->api,
@@ -305,6 +309,8 @@ static bool start_elsewhere(struct gv_request *request)
     (void)gv_slice_copy_text(allowlist.patterns, planning->patterns, len + 1);
     planning->allowlist = allowlist;
     planning->allowlist.patterns = gv_slice_of(planning->patterns, len);
+    (void)gv_slice_copy_text(gv_tenant_limits_tenant(request), planning->tenant,
+                             sizeof planning->tenant);
     planning->proxy = proxy;
     planning->shared = proxy->shared;
     planning->request = request;
@@ -371,6 +377,7 @@ static enum gv_problem plan_without_prompt(struct gv_request *request)
                                          .view = view,
                                          .api = request->client->api,
                                          .allowlist = gv_model_guard_list(request),
+                                         .tenant = gv_tenant_limits_tenant(request),
                                          .prompt = &prompt,
                                          .body = body,
                                          .session = session_of(request, view)};
@@ -400,6 +407,7 @@ static void read_here(struct gv_request *request)
         .shared = proxy->shared,
         .view = view,
         .allowlist = gv_model_guard_list(request),
+        .tenant = gv_tenant_limits_tenant(request),
         .reader = proxy->reader,
         .text = &proxy->prompt_text,
         .api = request->client->api,

@@ -220,7 +220,7 @@ MODELS = {
             )
         ),
         """Only the members that the body names are changed. The rule replaces the options for that name on all nodes
-        until it is unset. With `unset`, the other members are not read.""",
+        until it is unset. With `unset`, the members of the rule are not read.""",
         body={
             **record(
                 name=text("Up to 255 bytes."),
@@ -234,6 +234,7 @@ MODELS = {
                 fallbacks=Maybe(array(text(), "The models to try next, in order.", maxItems=4)),
                 fallback_wait_ms=Maybe(integer("The queue time that triggers a fallback.", minimum=0, maximum=3600000)),
                 force=Maybe(flag("Allow a target that has no worker yet.")),
+                revoke=Maybe(flag("Allow a tenant to lose a name, or its fallback.")),
                 unset=Maybe(flag("Remove the rule that was set.")),
             ),
             "additionalProperties": False,
@@ -244,6 +245,7 @@ MODELS = {
                 400, "invalid_type", "The body is not a JSON object, has an unknown member, or a switch in quotes."
             ),
             plain(400, "rule_refused", "A wrong value, a cycle, an unknown target, or a name that another rule needs."),
+            plain(400, "tenant_locked_out", "A tenant with an allowlist would lose a name, or its fallback."),
         ),
     ),
 }
