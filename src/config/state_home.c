@@ -4,6 +4,7 @@
 #include "config/config_internal.h"
 #include "grapevine/base/addr.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -30,7 +31,8 @@ static bool is_further_loopback(const char *host)
            gv_addr_parse(gv_slice_text(host), 1, &addr) == GV_OK;
 }
 
-bool gv_state_home_node_dir(const char *home, const struct gv_config *config, char dir[PATH_MAX])
+bool gv_state_home_node_dir(const char *home, const struct gv_config *config, char **environment,
+                            char dir[PATH_MAX])
 {
     char host[HOST_NAME_MAX + 2] = {};
     if (strcmp(home, "/var/lib/grapevine") != 0) {
@@ -40,8 +42,16 @@ bool gv_state_home_node_dir(const char *home, const struct gv_config *config, ch
     for (char *slash = strchr(host, '/'); slash != nullptr; slash = strchr(slash, '/')) {
         *slash = '_';
     }
+    /* The next Slurm job on this host has other engines, and another user's job may have the
+     * addresses of this one's. A job that is requeued keeps its number. */
+    char job[32] = "";
+    uint64_t job_id = 0;
+    const char *job_text = gv_config_variable(environment, "SLURM_JOB_ID");
+    if (job_text != nullptr && gv_slice_to_u64(gv_slice_text(job_text), &job_id)) {
+        (void)snprintf(job, sizeof job, "job%" PRIu64 "-", job_id);
+    }
     bool has_address = is_further_loopback(config->host);
-    return snprintf(dir, PATH_MAX, "%s/%s@%s%s%s%u", home, config->cluster_id, host,
+    return snprintf(dir, PATH_MAX, "%s/%s@%s%s%s%s%u", home, config->cluster_id, host, job,
                     has_address ? config->host : "", has_address ? "-" : "",
                     (unsigned)config->port) < PATH_MAX;
 }

@@ -73,7 +73,7 @@ static const char *make_default_dir(const struct gv_config *config, char **envir
         memcpy(dir, home, PATH_MAX);
         return why;
     }
-    if (!gv_state_home_node_dir(home, config, dir) ||
+    if (!gv_state_home_node_dir(home, config, environment, dir) ||
         strlen(dir) + FILE_NAME_BYTES > GV_STATE_PATH_BYTES) {
         return strerror(ENAMETOOLONG);
     }
@@ -120,6 +120,21 @@ static bool lock_dir(const struct gv_config *config)
                                 : "another node has this port: stop it, or choose another --port; "
                                   "if it listens on another address, give this one a --state-dir"));
     return false;
+}
+
+/* A trainer registers its engines anew in each run. Those of the last run would make that fail, or
+ * get rollouts although they are gone, since trainers turn health checks off. */
+static void set_aside_workers_of_last_run(void)
+{
+    char path[PATH_MAX + FILE_NAME_BYTES];
+    char aside[PATH_MAX + FILE_NAME_BYTES];
+    (void)snprintf(path, sizeof path, "%s/workers.json", chosen_dir);
+    (void)snprintf(aside, sizeof aside, "%s/workers.json.earlier", chosen_dir);
+    if (rename(path, aside) == 0) {
+        /* Event: With --enable-rl and without --state-dir, a node does not restore the workers of
+         * its last run. Their file is kept under this name. */
+        gv_log(GV_LOG_INFO, "workers.set_aside", GV_STR("path", aside));
+    }
 }
 
 static bool needs_ring(const struct gv_config *config)
@@ -203,5 +218,11 @@ bool gv_own_files_open(struct gv_config *config, char **environment)
     }
     /* Event: The node keeps its state in this directory. */
     gv_log(GV_LOG_INFO, "state.directory", GV_STR("dir", config->state_dir));
-    return lock_dir(config);
+    if (!lock_dir(config)) {
+        return false;
+    }
+    if (config->enable_rl != 0 && chosen_dir[0] != '\0') {
+        set_aside_workers_of_last_run();
+    }
+    return true;
 }

@@ -11,7 +11,7 @@ export const PROCESS = { after: () => {} };
 // No program may find the user's proxy, Grapevine settings, state or Kubernetes cluster. No test trusts the system's
 // certificate authorities either, and reading them takes most of the time that a node needs to start.
 export const ENVIRONMENT = {
-  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/_proxy$|^GRAPEVINE_|^KUBERNETES_/i.test(name))),
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/_proxy$|^GRAPEVINE_|^KUBERNETES_|^SLURM_/i.test(name))),
   PATH: `${process.env.PATH}:/usr/sbin`,
   SSL_CERT_FILE: '/dev/null',
   XDG_STATE_HOME: makeFolder(),

@@ -101,6 +101,22 @@ test("in the folder of the service and the image, a container finds its predeces
   assert.deepEqual(readdirSync(`${volume}/grapevine`), [`grapevine@${port}`]);
 });
 
+test("a Slurm job and a trainer's run do not get the engines of the one before", async (t) => {
+  const engine = await startRecorder(t, 'own');
+  const register = async (node) => (await fetch(`${node.url}/workers`, { method: 'POST', body: JSON.stringify({ url: engine.url }) })).status;
+  for (const [runs, flags] of [[[['7', 202], ['7', 409], ['8', 202]], []], [[['', 202], ['', 202]], ['--enable-rl']],
+    [[['', 202], ['', 409]], ['--enable-rl', '--state-dir', makeFolder()]]]) {
+    const [{ env }, port] = [userWith(makeFolder()), `${await freePort()}`];
+    for (const [SLURM_JOB_ID, status] of runs) {
+      const node = await startNode(t, { env: { ...env, SLURM_JOB_ID } }, '--port', port, ...flags);
+      if (status === 409) await awaitWorkers(node, 1);
+      assert.equal(await register(node), status);
+      await awaitWorkers(node, 1);
+      await stop(node);
+    }
+  }
+});
+
 test('XDG_STATE_HOME comes before HOME unless it is relative, and --state-dir before both', async (t) => {
   const [home, xdg, given, port] = [makeFolder(), makeFolder(), makeFolder(), await freePort()];
   const name = `grapevine@${hostname()}-${port}`;

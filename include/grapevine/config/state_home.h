@@ -24,6 +24,7 @@ bool gv_state_home(char **environment, char home[PATH_MAX]);
 
 /** The state directory in `home` of the node with this cluster id, --host and --port on this host.
  * false: the path is too long. */
-bool gv_state_home_node_dir(const char *home, const struct gv_config *config, char dir[PATH_MAX]);
+bool gv_state_home_node_dir(const char *home, const struct gv_config *config, char **environment,
+                            char dir[PATH_MAX]);
 
 #endif
