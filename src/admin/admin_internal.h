@@ -27,10 +27,8 @@ struct gv_admin_request {
     enum gv_method method;
     const char *path;  /* borrowed; without query */
     const char *query; /* borrowed; "" without */
-    const char *key;   /* borrowed: the API key that it shows; "" without, as the next three */
+    const char *key;   /* borrowed: the API key that it shows; "" without, as the next one */
     const char *content_type;
-    const char *origin;
-    const char *host;
     struct gv_slice body; /* borrowed */
     struct gv_addr peer;  /* of the client */
     struct gv_principal principal;
@@ -50,6 +48,7 @@ struct gv_response {
     bool is_gzip;             /* `body` is packed */
     enum gv_problem problem;  /* not NONE: the body is made from it and `detail` */
     char detail[320];
+    char key_file[512]; /* GV_OPERATOR_KEY_HEADER; "" without */
 };
 
 struct gv_fan_out;
@@ -77,7 +76,7 @@ void gv_response_problem(struct gv_response *response, enum gv_problem problem, 
 void gv_response_error(struct gv_response *response, uint16_t status, const char *code,
                        const char *format, ...) GV_PRINTF(4, 5);
 
-#define GV_RESPONSE_HEADERS_MAX 4
+#define GV_RESPONSE_HEADERS_MAX 5
 
 /** The header fields of `response` beside those of its body or its problem; returns how many. Both
  * ports send them. They borrow from `response`. */

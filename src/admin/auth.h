@@ -12,8 +12,7 @@
 bool gv_auth_admit(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                    enum gv_auth_need need, struct gv_response *response);
 
-/** The models that the caller is shown. Where inference needs a key, a caller without one sees the
- * default list, as a tenant without a list of its own does. */
+/** The models that the caller is shown. */
 struct gv_allowlist gv_auth_allowlist(const struct gv_admin_parts *parts,
                                       const struct gv_admin_request *request);
 

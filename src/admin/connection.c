@@ -16,7 +16,7 @@
 #include "grapevine/proxy/proxy.h"
 
 #define TARGET_MAX       8192u
-#define HEADER_MAX       300u         /* of a short header; the longest host name has 253 bytes */
+#define HEADER_MAX       300u         /* of a short header */
 #define SMALL_BODY_BYTES (64u * 1024) /* needs no budget: an overloaded node stays manageable */
 #define LINGER_MS        1000u
 #define QUEUE_HIGH       (1024u * 1024)      /* of responses that the client does not read */
@@ -44,8 +44,6 @@ struct connection {
     struct gv_principal principal;
     char key[GV_API_KEY_BYTES_MAX + 1];
     char content_type[HEADER_MAX];
-    char origin[HEADER_MAX];
-    char host[HEADER_MAX];
 };
 
 /* Write the head of `response`. A problem gets its body here. */
@@ -113,8 +111,6 @@ static struct gv_admin_request request_of(const struct connection *connection)
                                      .key = connection->key,
                                      .principal = connection->principal,
                                      .content_type = connection->content_type,
-                                     .origin = connection->origin,
-                                     .host = connection->host,
                                      .body = gv_buf_slice(&connection->body),
                                      .peer = gv_stream_peer(connection->stream),
                                      .accepts_gzip = connection->accepts_gzip};
@@ -128,11 +124,12 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     connection->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "Accept-Encoding"));
     gv_buf_clear(&connection->body);
     const struct gv_proxy_shared *shared = connection->set->parts->shared;
-    gv_principal_find(shared->config, shared->tenants, head, &connection->principal);
+    struct gv_addr peer = gv_stream_peer(connection->stream);
+    struct gv_addr local = gv_stream_local(connection->stream);
+    gv_principal_find(shared, head, &connection->principal);
+    gv_principal_locate(&connection->principal, head, &peer, &local);
     (void)gv_slice_copy_text(gv_principal_key(head), connection->key, sizeof connection->key);
     copy_header(head, "Content-Type", connection->content_type, sizeof connection->content_type);
-    copy_header(head, "Origin", connection->origin, sizeof connection->origin);
-    copy_header(head, "Host", connection->host, sizeof connection->host);
     if (!gv_slice_copy_text(head->path, connection->path, sizeof connection->path) ||
         !gv_slice_copy_text(head->query, connection->query, sizeof connection->query)) {
         return GV_ETOOBIG;

@@ -36,34 +36,52 @@ static void free_fan_out(struct gv_fan_out *fan_out)
     gv_mem_free(GV_MEM_GENERAL, fan_out);
 }
 
+/* The key that is tried before the usual one: an engine's for its admin routes, or the signature
+ * for a node. NULL: there is none. */
+static const char *find_admin_key(const struct gv_fan_out_reply *reply)
+{
+    const struct gv_fan_out *fan_out = reply->fan_out;
+    if (fan_out->plan.asks_nodes) {
+        return reply->worker->api_key[0] != '\0' ? reply->worker->api_key : NULL;
+    }
+    return fan_out->plan.is_admin ? gv_config_worker_admin_key(fan_out->parts->shared->config,
+                                                               reply->worker->by_operator)
+                                  : NULL;
+}
+
+/* NULL: the worker's own. */
+static const char *find_usual_key(const struct gv_fan_out_reply *reply)
+{
+    const struct gv_fan_out_plan *plan = &reply->fan_out->plan;
+    if (plan->asks_nodes) {
+        return reply->worker->node_key;
+    }
+    return gv_worker_key(reply->worker)[0] == '\0' ? plan->client_key : NULL;
+}
+
 /* false: the request could not be sent. */
 static bool ask(struct gv_fan_out_reply *reply)
 {
     const struct gv_fan_out *fan_out = reply->fan_out;
-    const char *admin_key =
-        fan_out->plan.is_admin && !reply->is_admin_key_refused
-            ? gv_config_worker_admin_key(fan_out->parts->shared->config, reply->worker->by_operator)
-            : NULL;
+    const char *admin_key = reply->is_admin_key_refused ? NULL : find_admin_key(reply);
     reply->has_admin_key = admin_key != NULL;
-    bool takes_client_key =
-        fan_out->plan.client_key != NULL && gv_worker_key(reply->worker)[0] == '\0';
-    const char *key = takes_client_key ? fan_out->plan.client_key : fan_out->plan.api_key;
     const char *path = reply->is_second ? fan_out->plan.second_path : fan_out->plan.path;
     char own_path[GV_FAN_OUT_PATH_BYTES];
     if (fan_out->plan.write_path != NULL) {
         fan_out->plan.write_path(path, reply->worker, own_path);
         path = own_path;
     }
-    const struct gv_http_call_request request = {.worker = reply->worker,
-                                                 .api_key = admin_key != NULL ? admin_key : key,
-                                                 .method = fan_out->plan.method,
-                                                 .path = path,
-                                                 .json = fan_out->plan.body,
-                                                 .body_max_bytes = GV_HTTP_CALL_BODY_MAX,
-                                                 .keep = fan_out->plan.keep,
-                                                 .timeout_ms = fan_out->plan.timeout_ms,
-                                                 .on_done = on_answer,
-                                                 .owner = reply};
+    const struct gv_http_call_request request = {
+        .worker = reply->worker,
+        .api_key = admin_key != NULL ? admin_key : find_usual_key(reply),
+        .method = fan_out->plan.method,
+        .path = path,
+        .json = fan_out->plan.body,
+        .body_max_bytes = GV_HTTP_CALL_BODY_MAX,
+        .keep = fan_out->plan.keep,
+        .timeout_ms = fan_out->plan.timeout_ms,
+        .on_done = on_answer,
+        .owner = reply};
     const struct gv_fan_outs *all = fan_out->parts->fan_outs;
     if (gv_http_client_call(fan_out->plan.asks_nodes ? all->node_client : all->client, &request) !=
         GV_OK) {
@@ -300,8 +318,8 @@ const char *gv_fan_out_reply_advice(const struct gv_fan_out_reply *reply)
     }
     return gv_config_worker_admin_key(config, false) == NULL
                ? "if the engine has a key for its admin routes, set --worker-admin-api-key"
-               : "a worker that was added over the API gets --worker-admin-api-key only from a "
-                 "router with --control-plane-api-keys";
+               : "with --admin-access clients, a worker that was added over the API does not get "
+                 "--worker-admin-api-key";
 }
 
 json_t *gv_fan_out_reply_answer(const struct gv_fan_out_reply *reply)

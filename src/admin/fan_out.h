@@ -51,8 +51,7 @@ struct gv_fan_out_plan {
                        char own_path[GV_FAN_OUT_PATH_BYTES]);
     bool asks_nodes;        /* the targets are other nodes, numbered by the caller */
     bool is_admin;          /* the path is one for which engines may want --worker-admin-api-key */
-    const char *api_key;    /* in place of those of the targets, or NULL; may point into `state` */
-    const char *client_key; /* the same, but only for targets without a key */
+    const char *client_key; /* for workers without a key, or NULL; may point into `state` */
     void *state;            /* for `finish`; moved, GV_MEM_GENERAL; may be NULL */
     void (*deinit)(void *state); /* called before `state` is freed; may be NULL */
     json_t *

@@ -2,11 +2,15 @@
 #include "admin/other_nodes.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/base/text.h"
+#include "grapevine/mesh/keys.h"
 #include "grapevine/routing/workers/labels.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+#define LAST_UNSIGNED_VERSION "0.7.0" /* It knows no query keys. */
 
 /* ---- whom to ask ---- */
 
@@ -21,20 +25,28 @@ static void aim(struct gv_other_node *node, uint32_t index, const char *tls_name
     }
 }
 
-static void choose(const struct gv_config *config, struct gv_other_nodes *list, bool needs_tls,
+static void choose(const struct gv_admin_parts *parts, struct gv_other_nodes *list, bool needs_tls,
                    uint32_t asked_max)
 {
+    const struct gv_config *config = parts->shared->config;
+    struct gv_mesh_keys ring;
+    gv_mesh_keys_list(parts->mesh, &ring);
+    bool has_ring = ring.count > 0;
     uint32_t count = 0;
     for (uint32_t i = 0; i < list->count; i++) {
         struct gv_other_node *node = &list->nodes[i];
+        bool is_safe = !needs_tls || strncmp(node->member.http_url, "https://", 8) == 0;
+        bool takes_callers_key =
+            !has_ring || gv_text_compare_natural(node->member.version, LAST_UNSIGNED_VERSION) <= 0;
         if (node->is_self || node->member.status == GV_MEMBER_DEAD) {
             node->why_not_asked = "";
         } else if (count == asked_max) {
             node->why_not_asked = "there are more nodes than --dashboard-max-peers";
-        } else if (needs_tls && strncmp(node->member.http_url, "https://", 8) != 0) {
+        } else if (!is_safe && !has_ring) {
             node->why_not_asked = "the key came over TLS, and its --advertise-url has none";
         } else {
             aim(node, i, config->cluster_tls_name);
+            node->target.node_key = is_safe && takes_callers_key ? list->api_key : "";
             count += 1;
         }
     }
@@ -63,7 +75,7 @@ struct gv_other_nodes *gv_other_nodes_new(const struct gv_admin_parts *parts,
         struct gv_slice key = gv_slice_text(request->key);
         (void)gv_slice_copy_text(key, list->api_key, sizeof list->api_key);
         bool has_tls = (request->is_from_data_port ? shared->client_tls : parts->tls) != NULL;
-        choose(shared->config, list, has_tls && key.len > 0, asked_max);
+        choose(parts, list, has_tls && key.len > 0, asked_max);
     }
     return list;
 }
@@ -85,8 +97,8 @@ static void name_the_node(const char *path, const struct gv_worker *target,
 }
 
 struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
-                                      const struct gv_other_nodes *nodes,
-                                      struct gv_fan_out_plan plan, struct gv_response *response)
+                                      struct gv_other_nodes *nodes, struct gv_fan_out_plan plan,
+                                      struct gv_response *response)
 {
     const struct gv_worker **targets =
         gv_mem_new(GV_MEM_GENERAL, (nodes->count + 1) * sizeof *targets);
@@ -97,13 +109,18 @@ struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
     }
     uint32_t count = 0;
     for (uint32_t i = 0; i < nodes->count; i++) {
-        if (nodes->nodes[i].why_not_asked == NULL) {
-            targets[count++] = &nodes->nodes[i].target;
+        struct gv_other_node *node = &nodes->nodes[i];
+        static_assert(sizeof node->target.api_key >= GV_OWN_KEY_BYTES, "a query key fits");
+        if (node->why_not_asked == NULL) {
+            char path[GV_FAN_OUT_PATH_BYTES];
+            name_the_node(plan.path, &node->target, path);
+            (void)gv_own_keys_sign(parts->own_keys, &node->member, plan.method, path,
+                                   node->target.api_key);
+            targets[count++] = &node->target;
         }
     }
     plan.asks_nodes = true;
     plan.write_path = name_the_node;
-    plan.api_key = nodes->api_key;
     struct gv_fan_out *fan_out = gv_fan_out_new(
         parts, &plan, gv_registry_acquire(parts->shared->registry), targets, count, response);
     gv_mem_free(GV_MEM_GENERAL, targets);
@@ -118,6 +135,9 @@ static const char *advice_for(const struct gv_fan_out_reply *reply, const char *
     }
     if (reply->cause != GV_CAUSE_NONE) {
         return "can this node reach its --advertise-url?";
+    }
+    if (reply->status == 403 && reply->has_admin_key) {
+        return "it does not accept this node's signature; is it of another cluster?";
     }
     if (reply->status == 401 || reply->status == 403) {
         return "it does not accept this key";

@@ -1,9 +1,9 @@
 /*
  * other_nodes.h - sends an operator's request on to the other nodes of the cluster.
  *
- * They are asked as vinectl asks them: at the URL that they advertise, with the caller's key. So
- * each node decides by its own keys what the caller may do. A key that came over TLS is not sent on
- * without it. The service thread.
+ * They are asked at the URL that they advertise, with a query key (own_keys.h). The caller's key is
+ * sent only to a node that cannot check one: in a mesh without a key ring, or during an upgrade
+ * from 0.7.0. A key that came over TLS is not sent on without it. The service thread.
  */
 #ifndef GV_ADMIN_OTHER_NODES_H
 #define GV_ADMIN_OTHER_NODES_H
@@ -40,8 +40,8 @@ struct gv_other_nodes *gv_other_nodes_new(const struct gv_admin_parts *parts,
 /** As gv_fan_out_new(). The replies are in the order of the nodes that are asked. `nodes` must be
  * owned by the state of `plan`. */
 struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
-                                      const struct gv_other_nodes *nodes,
-                                      struct gv_fan_out_plan plan, struct gv_response *response);
+                                      struct gv_other_nodes *nodes, struct gv_fan_out_plan plan,
+                                      struct gv_response *response);
 
 /** The JSON with which `node` has replied, which names it as "node"; a new reference. NULL: `why`
  * says what went wrong. `if_absent` is the reason for a 404. */

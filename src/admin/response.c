@@ -83,6 +83,9 @@ size_t gv_response_headers(const struct gv_response *response,
     if (response->allow[0] != '\0') {
         headers[count++] = (struct gv_local_header){"Allow", response->allow};
     }
+    if (response->key_file[0] != '\0') {
+        headers[count++] = (struct gv_local_header){GV_OPERATOR_KEY_HEADER, response->key_file};
+    }
     if (response->is_gzip) {
         headers[count++] = (struct gv_local_header){"Content-Encoding", "gzip"};
     }

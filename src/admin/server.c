@@ -68,8 +68,6 @@ static void on_call(void *owner, void *message)
                                              .query = call->query,
                                              .key = call->key,
                                              .content_type = call->content_type,
-                                             .origin = call->origin,
-                                             .host = call->host,
                                              .tenant = gv_slice_text(call->tenant),
                                              .principal = call->principal,
                                              .hides_key = call->hides_key,
@@ -134,6 +132,7 @@ static void on_sweep(void *owner)
     gv_pressures_tick(&admin->pressures, &admin->parts);
     gv_recorder_tick(&admin->recorder, &admin->parts);
     gv_metrics_api_sweep(&admin->parts, now_ms);
+    gv_own_keys_follow_ring(admin->parts.own_keys);
 }
 
 static void init_port(struct gv_admin *admin, struct port *port, bool probes_only)

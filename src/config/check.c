@@ -525,14 +525,22 @@ static void check_cluster_tls_name(struct gv_loading *loading)
     }
 }
 
-static void check_metrics(struct gv_loading *loading)
+static void check_access(struct gv_loading *loading)
 {
-    const struct gv_config *config = loading->config;
-    if (config->prometheus_require_key != 0 && config->api_keys.count == 0 &&
-        config->control_keys.count == 0) {
-        gv_config_error(loading, "--prometheus-require-key: there is no key that could be shown; "
-                                 "give --api-key-file or --control-plane-api-keys-file");
+    static const char *const modes[] = {[GV_ADMIN_ACCESS_LOCAL] = "local",
+                                        [GV_ADMIN_ACCESS_OPERATORS] = "operators",
+                                        [GV_ADMIN_ACCESS_CLIENTS] = "clients"};
+    struct gv_config *config = loading->config;
+    config->has_api_keys =
+        config->api_keys.count + config->tenant_api_keys.count + config->control_keys.count > 0;
+    for (size_t i = 0; i < sizeof modes / sizeof modes[0]; i++) {
+        if (strcmp(config->admin_access, modes[i]) == 0) {
+            config->admin_access_mode = (enum gv_admin_access)i;
+            return;
+        }
     }
+    gv_config_error(loading, "--admin-access: '%s' is not local, operators or clients",
+                    config->admin_access);
 }
 
 static void check_proxies(struct gv_loading *loading)
@@ -551,6 +559,7 @@ static void check_proxies(struct gv_loading *loading)
 
 void gv_config_check(struct gv_loading *loading)
 {
+    gv_key_sources_settle(loading->config);
     gv_config_sort_tenant_keys(loading);
     gv_config_check_providers(loading);
     gv_config_check_discovery(loading);
@@ -563,7 +572,7 @@ void gv_config_check(struct gv_loading *loading)
     check_mesh(loading);
     check_ports(loading);
     check_cluster_tls_name(loading);
-    check_metrics(loading);
+    check_access(loading);
     gv_config_check_trace(loading);
     check_headers(loading);
     check_error_codes(loading);

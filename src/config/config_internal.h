@@ -41,6 +41,7 @@ struct gv_loading {
     bool compat_warns;                 /* --compat=warn was given */
     bool has_full_list;                /* there was an error about too many values */
     bool is_lenient;                   /* slips are read as they were meant, see lenient.h */
+    bool is_in_watched_file;           /* the keys that are set now are from such a file */
     uint32_t limit_warning_count;      /* of doubtful limits of tenants */
 };
 
@@ -111,6 +112,32 @@ void gv_config_check_placeholders(struct gv_loading *loading);
 /** Add a value to a list. Values that are empty or have control characters are errors. */
 void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
                         struct gv_slice text, const char *named);
+
+/** Free the items of a list, and leave it empty. */
+void gv_config_clear_list(struct gv_config_list *list);
+
+/** Do the lists differ in an item, or in the order? */
+bool gv_config_lists_differ(const struct gv_config_list *one, const struct gv_config_list *other);
+
+/** Append a copy of `text` as it is. false: out of memory. */
+bool gv_config_append(struct gv_config_list *list, struct gv_slice text);
+
+/** Note that `option` has got `key`, unless that is from a watched file. */
+void gv_key_sources_add_key(struct gv_loading *loading, const struct gv_option *option,
+                            const char *key);
+
+/** Note that `option` has got the keys of a regular file. */
+void gv_key_sources_add_file(struct gv_loading *loading, const struct gv_option *option,
+                             const char *path);
+
+/** Forget the sources of `option`, whose value is being replaced. NULL: those of all options. */
+void gv_key_sources_clear(struct gv_config *config, const struct gv_option *option);
+
+/** All sources are read: drop what is not needed to read the files again. */
+void gv_key_sources_settle(struct gv_config *config);
+
+/** Can `path` be read again, unlike a pipe? */
+bool gv_key_sources_can_watch(const char *path);
 
 /** Sort the keys of tenants by tenant; those of one tenant keep their order. */
 void gv_config_sort_tenant_keys(struct gv_loading *loading);

@@ -175,6 +175,7 @@ void gv_config_add_key(struct gv_loading *loading, const struct gv_option *optio
         gv_config_warn_of_key_form(loading, key, named);
         gv_config_add_text(loading, (void *)((char *)loading->config + option->offset),
                            gv_slice_text(value), named);
+        gv_key_sources_add_key(loading, option, value);
     }
 }
 
@@ -194,6 +195,7 @@ void gv_config_read_keys(struct gv_loading *loading, const struct gv_option *opt
     GV_ASSERT(target != NULL && target->offset == option->offset);
     size_t count = 0;
     const char *key;
+    loading->is_in_watched_file = gv_key_sources_can_watch(path);
     while ((key = gv_key_file_next(&file)) != NULL) {
         char place[1200];
         (void)snprintf(place, sizeof place, "%.600s: %.500s:%u", named, path, (unsigned)file.line);
@@ -205,6 +207,10 @@ void gv_config_read_keys(struct gv_loading *loading, const struct gv_option *opt
         gv_config_set(loading, target, key, origin, place);
     }
     gv_key_file_close(&file);
+    if (loading->is_in_watched_file) {
+        gv_key_sources_add_file(loading, option, path);
+    }
+    loading->is_in_watched_file = false;
     if (count == 0) {
         gv_config_error(loading, "%s: %s holds no key", named, path);
     }

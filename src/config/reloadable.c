@@ -15,7 +15,7 @@ static const char *text_at(const void *field)
     return text != NULL ? text : "";
 }
 
-static bool lists_differ(const struct gv_config_list *one, const struct gv_config_list *other)
+bool gv_config_lists_differ(const struct gv_config_list *one, const struct gv_config_list *other)
 {
     bool differ = one->count != other->count;
     for (size_t i = 0; !differ && i < one->count; i++) {
@@ -48,7 +48,7 @@ bool gv_option_differs(const struct gv_option *option, const struct gv_config *o
         return strcmp(text_at(left), text_at(right)) != 0;
     case GV_OPTION_LIST:
     case GV_OPTION_KEYS:
-        return lists_differ(left, right);
+        return gv_config_lists_differ(left, right);
     case GV_OPTION_PREFILLS:
         return prefills_differ(one, other);
     case GV_OPTION_PORT:

@@ -231,9 +231,10 @@ static void set_text(struct gv_loading *loading, const struct gv_option *option,
     char **field = field_of(loading->config, option);
     gv_mem_free(GV_MEM_GENERAL, *field);
     *field = copy;
+    gv_key_sources_clear(loading->config, option);
 }
 
-static void clear_list(struct gv_config_list *list)
+void gv_config_clear_list(struct gv_config_list *list)
 {
     for (size_t i = 0; i < list->count; i++) {
         gv_mem_free(GV_MEM_GENERAL, list->items[i]);
@@ -250,6 +251,25 @@ static void clear_prefills(struct gv_config *config)
     gv_mem_free(GV_MEM_GENERAL, config->prefills);
     config->prefills = NULL;
     config->prefill_count = 0;
+}
+
+bool gv_config_append(struct gv_config_list *list, struct gv_slice text)
+{
+    char *copy = gv_mem_new(GV_MEM_GENERAL, text.len + 1);
+    char **items = list->items;
+    if ((list->count & (list->count - 1)) == 0) { /* the room doubles at each power of two */
+        items = gv_mem_resize(GV_MEM_GENERAL, items, (2 * list->count + 1) * sizeof *items);
+    }
+    if (items != NULL) {
+        list->items = items;
+    }
+    if (copy == NULL || items == NULL) {
+        gv_mem_free(GV_MEM_GENERAL, copy);
+        return false;
+    }
+    memcpy(copy, text.data, text.len);
+    list->items[list->count++] = copy;
+    return true;
 }
 
 /* One error is enough, however many values there are. */
@@ -274,21 +294,9 @@ void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
         refuse_value(loading, named, most);
         return;
     }
-    char *copy = gv_mem_new(GV_MEM_GENERAL, text.len + 1);
-    char **items = list->items;
-    if ((list->count & (list->count - 1)) == 0) { /* the room doubles at each power of two */
-        items = gv_mem_resize(GV_MEM_GENERAL, items, (2 * list->count + 1) * sizeof *items);
-    }
-    if (items != NULL) {
-        list->items = items;
-    }
-    if (copy == NULL || items == NULL) {
-        gv_mem_free(GV_MEM_GENERAL, copy);
+    if (!gv_config_append(list, text)) {
         out_of_memory(loading);
-        return;
     }
-    memcpy(copy, text.data, text.len);
-    list->items[list->count++] = copy;
 }
 
 static void add_word(struct gv_loading *loading, const struct gv_option *option,
@@ -378,7 +386,8 @@ void gv_config_clear(struct gv_loading *loading, const struct gv_option *option)
     if (option->type == GV_OPTION_PREFILLS) {
         clear_prefills(loading->config);
     } else if (option->type == GV_OPTION_LIST || option->type == GV_OPTION_KEYS) {
-        clear_list(field_of(loading->config, option));
+        gv_config_clear_list(field_of(loading->config, option));
+        gv_key_sources_clear(loading->config, option);
     }
 }
 
@@ -532,16 +541,17 @@ enum gv_err gv_config_set_defaults(struct gv_loading *loading)
 void gv_config_drop_tenants(struct gv_config *config)
 {
     if (config->api_keys.count > 1) { /* the only one may be the key of workers */
-        clear_list(&config->api_keys);
+        gv_config_clear_list(&config->api_keys);
     }
-    clear_list(&config->tenant_api_keys);
-    clear_list(&config->tenant_rate_limits);
-    clear_list(&config->tenant_token_limits);
-    clear_list(&config->tenant_weights);
-    clear_list(&config->tenant_max_classes);
-    clear_list(&config->tenant_max_waits);
-    clear_list(&config->tenant_ttft_targets);
-    clear_list(&config->tenant_models);
+    gv_config_clear_list(&config->tenant_api_keys);
+    gv_key_sources_clear(config, NULL);
+    gv_config_clear_list(&config->tenant_rate_limits);
+    gv_config_clear_list(&config->tenant_token_limits);
+    gv_config_clear_list(&config->tenant_weights);
+    gv_config_clear_list(&config->tenant_max_classes);
+    gv_config_clear_list(&config->tenant_max_waits);
+    gv_config_clear_list(&config->tenant_ttft_targets);
+    gv_config_clear_list(&config->tenant_models);
     gv_mem_free(GV_MEM_GENERAL, config->allowlists);
     config->allowlists = NULL;
     config->allowlist_count = 0;
@@ -562,7 +572,7 @@ void gv_config_deinit(struct gv_config *config)
             gv_mem_free(GV_MEM_GENERAL, *(char **)field_of(config, &table[i]));
             *(char **)field_of(config, &table[i]) = NULL;
         } else if (table[i].type == GV_OPTION_LIST || table[i].type == GV_OPTION_KEYS) {
-            clear_list(field_of(config, &table[i]));
+            gv_config_clear_list(field_of(config, &table[i]));
         }
     }
     clear_prefills(config);

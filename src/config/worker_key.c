@@ -11,11 +11,10 @@ const char *gv_config_worker_key(const struct gv_config *config)
     return config->api_keys.count == 1 ? config->api_keys.items[0] : "";
 }
 
-/* Without keys of operators, a client may add a worker of its own, and would be sent
- * the key. */
+/* A client that may add a worker of its own would be sent the key. */
 const char *gv_config_worker_admin_key(const struct gv_config *config, bool is_added)
 {
     const char *key = config->worker_admin_api_key;
-    bool is_trusted = !is_added || config->control_keys.count > 0;
+    bool is_trusted = !is_added || config->admin_access_mode != GV_ADMIN_ACCESS_CLIENTS;
     return key != NULL && key[0] != '\0' && is_trusted ? key : NULL;
 }

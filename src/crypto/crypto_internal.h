@@ -9,6 +9,7 @@
 #include "grapevine/base/buf.h"
 #include "grapevine/base/err.h"
 #include "grapevine/base/slice.h"
+#include "grapevine/crypto/secret_file.h"
 #include <sodium.h>
 
 /** Initialise libsodium, which is fast when it has been done. Any thread. */
@@ -51,16 +52,5 @@ static inline uint64_t gv_get_u64(const uint8_t *from)
 {
     return (uint64_t)gv_get_u32(from) << 32 | gv_get_u32(from + 4);
 }
-
-/**
- * Read a file into `out` that only its owner can access, or also the group of another owner. The
- * buffer is allocated once with its full size, so that growing leaves no copies of the secret in
- * the heap. Errors: GV_ENOTFOUND; GV_EREFUSED too many may read or write the file; GV_ETOOBIG it is
- *         longer than the limit of `out`; GV_EIO; GV_ENOMEM.
- */
-GV_MUST_USE enum gv_err gv_secret_file_read(const char *path, struct gv_buf *out);
-
-/** Replace the file atomically, with mode 0600. Errors: GV_EIO, GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_secret_file_write(const char *path, struct gv_slice bytes);
 
 #endif

@@ -203,7 +203,9 @@ enum gv_err gv_keyring_derive(const struct gv_keyring *ring, struct gv_key_id id
                                          [GV_KEY_TRANSFER] = "grapevine transfer 1",
                                          [GV_KEY_SESSION] = "grapevine session 1",
                                          [GV_KEY_PACKET] = "grapevine packet 1",
-                                         [GV_KEY_DIGEST] = "grapevine digest 1"};
+                                         [GV_KEY_DIGEST] = "grapevine digest 1",
+                                         [GV_KEY_OPERATOR] = "grapevine operator 1",
+                                         [GV_KEY_QUERY] = "grapevine query 1"};
     GV_ASSERT((size_t)purpose < sizeof labels / sizeof labels[0]);
     GV_ASSERT(context.len <= CONTEXT_MAX_BYTES);
     const struct gv_key *from = find(ring, id);

@@ -26,11 +26,8 @@ struct gv_http_call_request gv_health_check_get(struct gv_health_check *check,
                                                 const struct gv_worker *worker, const char *path,
                                                 uint64_t timeout_ms, gv_http_call_fn on_done)
 {
-    const struct gv_config_list *client_keys = &check->probe->shared->config->api_keys;
-    bool uses_client_key = check->uses_client_key && client_keys->count > 0;
     bool is_metrics = strcmp(path, "/metrics") == 0;
     return (struct gv_http_call_request){.worker = worker,
-                                         .api_key = uses_client_key ? client_keys->items[0] : NULL,
                                          .method = "GET",
                                          .path = path,
                                          .body_max_bytes = GV_HEALTH_CHECK_BODY_BYTES,
@@ -108,7 +105,6 @@ void gv_health_check_adopt(struct gv_health_check *check, const struct gv_health
         check->listing_failed_since_ms = leader->listing_failed_since_ms;
         check->has_ever_listed = leader->has_ever_listed;
         check->too_long_path = leader->too_long_path;
-        check->uses_client_key = leader->uses_client_key;
         check->ready_reason = leader->ready_reason;
     }
 }
@@ -358,16 +354,14 @@ static bool would_displace_another(const struct gv_health_check *check)
 }
 
 /*
- * Did the engine reject the API key of the request to `path`, or the lack of one? Then every
+ * Did the engine reject the API key of the request, or the lack of one? Then every
  * request of a client would fail, and the worker is refused.
  *
- * Requests to a worker without a key of its own carry the client's. So the engine is asked again
- * with --api-key, which clients must have. A router without --api-key cannot know whether clients
- * bring the engine's key: the worker is used, and its reason says what is missing if they do not.
+ * A router that checks no keys passes on those of clients, and cannot know whether they bring the
+ * engine's: the worker is used, and its reason says what is missing if they do not.
  * It is refused only where other workers list models, since it would attract requests for them.
  */
-static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call_response *response,
-                        const char *path)
+static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call_response *response)
 {
     const struct gv_worker *worker = gv_health_check_worker(check);
     bool has_key = worker != NULL && gv_worker_key(worker)[0] != '\0';
@@ -380,18 +374,19 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
                        "--worker-api-key, or 'api_key' in POST /workers");
         return true;
     }
-    if (!check->uses_client_key && check->probe->shared->config->api_keys.count > 0) {
-        check->uses_client_key = true;
-        send(check, check->step, path);
+    const struct gv_config *config = check->probe->shared->config;
+    if (config->api_keys.count + config->tenant_api_keys.count > 0) {
+        check->lacks_key = true;
+        gv_ranks_apply(check, refuse,
+                       "the engine requires an API key, and gets none of a client: set "
+                       "--worker-api-key, or 'api_key' in POST /workers");
         return true;
     }
-    bool is_open = !check->uses_client_key;
-    check->uses_client_key = false;
     if (is_model_given(check, worker)) {
         return false;
     }
     check->lacks_key = true;
-    if (is_open && !would_displace_another(check)) {
+    if (!would_displace_another(check)) {
         check->ready_reason =
             "the engine requires an API key: clients must bring it, or set --worker-api-key";
         return false;
@@ -431,7 +426,7 @@ bool gv_health_check_read(struct gv_health_check *check, gv_engine_read_fn read,
 
 static void on_models(struct gv_health_check *check, const struct gv_http_call_response *response)
 {
-    if (is_kept_out(check, response, GV_HEALTH_CHECK_MODELS_PATH)) {
+    if (is_kept_out(check, response)) {
         return;
     }
     gv_readiness_read_listing(check, response);
@@ -443,7 +438,7 @@ static void on_models(struct gv_health_check *check, const struct gv_http_call_r
 static void on_question(struct gv_health_check *check, const struct gv_http_call_response *response)
 {
     const struct gv_engine_question *question = &check->engine->questions[check->question];
-    if (check->engine->lists_without_key && is_kept_out(check, response, question->path)) {
+    if (check->engine->lists_without_key && is_kept_out(check, response)) {
         return;
     }
     if (response->cause == GV_CAUSE_NONE && question == gv_engine_sleep_question(check->engine)) {

@@ -188,7 +188,6 @@ struct gv_health_check {
     bool is_described;             /* the registry has `info` */
     bool was_refused;              /* a connection was, since `info` was last read */
     const char *ready_reason;      /* static; what limits the use of a ready worker, or "" */
-    bool uses_client_key;          /* it has no key of its own, and its engine takes --api-key */
     bool lacks_key;                /* its engine wants a key that the router does not have */
     uint64_t listed_count;         /* that of the probe when the last round began */
     bool learns_models;            /* it was registered without models */

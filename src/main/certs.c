@@ -3,6 +3,7 @@
  *
  * Changed files are noticed within RELOAD_MS, or at once after a SIGHUP. Open connections keep the
  * certificates that they began with. The key ring of the mesh is read again at the same times.
+ * The files with API keys have a timer of their own, which starts here too.
  */
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
@@ -13,6 +14,7 @@
 #include <string.h>
 
 #define RELOAD_MS           5000u
+#define KEY_FILES_MS        2000u /* An edit takes effect after two checks. */
 #define PLAIN_ANSWER_MAX    4096u
 #define ADMIN_HANDSHAKES    64u /* at a time; the admin port has at most 256 connections */
 #define ADMIN_HANDSHAKE_MS  10000u
@@ -167,6 +169,10 @@ enum gv_err gv_certs_open(struct gv_node *node)
     }
     if (err == GV_OK) {
         gv_timer_start(node->certs_timer, RELOAD_MS, RELOAD_MS);
+        err = gv_timer_open(node->service, gv_reload_watch_keys, node, &node->keys_timer);
+    }
+    if (err == GV_OK) {
+        gv_timer_start(node->keys_timer, KEY_FILES_MS, KEY_FILES_MS);
         err = gv_signal_open(node->service, SIGHUP, on_hangup, node);
     }
     return err;

@@ -104,12 +104,19 @@ static void answer_local(void *owner, struct gv_local_call *call)
     }
 }
 
+static enum gv_role own_role(void *owner, const struct gv_head *head, struct gv_slice key)
+{
+    const struct gv_node *node = owner;
+    return node->own_keys != NULL ? gv_own_keys_role(node->own_keys, head, key) : GV_ROLE_UNKNOWN;
+}
+
 const struct gv_proxy_events gv_node_proxy_events = {.publish = publish,
                                                      .is_ready = is_ready,
                                                      .has_started = has_started,
                                                      .local = answer_local,
                                                      .has_route = gv_admin_has_route,
                                                      .rule_of = gv_admin_rule_of,
+                                                     .own_role = own_role,
                                                      .takes_body = gv_admin_takes_body};
 
 static void on_opinion(void *owner, const struct gv_worker *worker)
@@ -472,33 +479,26 @@ enum gv_err gv_lifecycle_open(struct gv_node *node)
     return err;
 }
 
-/* Both ports serve the administration. Without any key it is open to whoever reaches them. With
- * keys for tenants, the metrics still are, which name them all. */
+/* Both ports serve the admin API. */
 static void warn_of_open_ports(const struct gv_node *node, const struct gv_addr *http,
                                const struct gv_addr *metrics)
 {
     const struct gv_config *config = node->config;
-    bool has_tenants = config->tenant_api_keys.count > 0;
-    bool has_keys = config->api_keys.count > 0 || config->control_keys.count > 0 || has_tenants;
     bool needs_certificate =
         config->tls_client_ca_paths.count > 0 && strcmp(config->tls_client_auth, "required") == 0;
     bool is_http_open = !gv_addr_is_loopback(http) && !needs_certificate;
     bool is_metrics_open =
         !gv_addr_is_loopback(metrics) && config->admin_tls_client_ca_paths.count == 0;
     char text[GV_ADDR_TEXT_BYTES];
-    if (!has_keys && (is_http_open || is_metrics_open)) {
-        /* Event: The admin API can be reached from other hosts and requires no key. */
+    if (config->admin_access_mode == GV_ADMIN_ACCESS_CLIENTS && node->tenants == NULL &&
+        (is_http_open || is_metrics_open)) {
+        /* Event: With `--admin-access clients`, the admin API can be reached from other hosts and
+         * requires no key. */
         gv_log(GV_LOG_WARN, "admin.open",
                GV_STR("addr", gv_addr_format(is_http_open ? http : metrics, text)),
-               GV_STR("why", "without keys, whoever reaches this port can add and remove workers"),
-               GV_STR("advice", "give --api-key-file or --control-plane-api-keys-file, or listen "
-                                "on 127.0.0.1"));
-    } else if (has_tenants && is_metrics_open && config->prometheus_require_key == 0) {
-        /* Event: /metrics names tenants, can be reached from other hosts, and requires no key. */
-        gv_log(GV_LOG_WARN, "metrics.open", GV_STR("addr", gv_addr_format(metrics, text)),
-               GV_STR("why", "whoever reaches this port can read the names of all tenants"),
-               GV_STR("advice", "if tenants reach it, give --prometheus-require-key, or "
-                                "--prometheus-host 127.0.0.1"));
+               GV_STR("why", "with --admin-access clients, whoever reaches this port can add and "
+                             "remove workers"),
+               GV_STR("advice", "keep the node on a private network, or give --api-key-file"));
     }
 }
 

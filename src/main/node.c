@@ -111,6 +111,7 @@ static enum gv_err open_service(struct gv_node *node)
                                    .tls = node->admin_tls,
                                    .probe_addr = probe_addr,
                                    .mesh = node->mesh,
+                                   .own_keys = node->own_keys,
                                    .probe = node->probe,
                                    .proxies = node->proxies,
                                    .http_url = node->http_url,
@@ -178,6 +179,9 @@ static enum gv_err open_parts(struct gv_node *node)
         err = gv_node_open_mesh(node);
     }
     if (err == GV_OK) {
+        err = gv_own_keys_new(node->config, node->name, node->mesh, &node->own_keys);
+    }
+    if (err == GV_OK) {
         err = open_warm_restart(node);
     }
     if (err == GV_OK) {
@@ -234,6 +238,7 @@ static void close_parts(struct gv_node *node)
     for (uint32_t i = 0; i < GV_NODE_LOOPS_MAX; i++) {
         gv_loop_free(node->data[i]);
     }
+    gv_own_keys_free(node->own_keys);
     gv_mesh_close(node->mesh);
     gv_loop_free(node->mesh_loop);
     gv_loop_free(node->service);

@@ -7,6 +7,7 @@
 #define GV_MAIN_NODE_INTERNAL_H
 
 #include "grapevine/admin/discovery.h"
+#include "grapevine/admin/own_keys.h"
 #include "grapevine/admin/server.h"
 #include "grapevine/admin/warm_restart.h"
 #include "grapevine/base/lock.h"
@@ -70,6 +71,11 @@ struct gv_node {
     struct gv_tenants *tenants;                 /* NULL: clients need no key */
     struct gv_latest *latest;
     struct gv_generation *generation; /* of the last reload; NULL: there was none */
+    bool has_old_tenants;             /* generations before it have some that can be freed */
+    struct gv_timer *keys_timer;      /* checks the key files */
+    uint64_t seen_key_stamp;          /* of these files, at the last check */
+    uint64_t read_key_stamp;          /* the same, when they were last read */
+    struct gv_own_keys *own_keys;     /* owned */
     struct gv_fingerprint_secret secret;
     struct gv_tls *client_tls; /* NULL: the data port speaks plain HTTP */
     struct gv_tls *admin_tls;  /* NULL: the admin port speaks plain HTTP */
@@ -192,6 +198,9 @@ void gv_certs_close(struct gv_node *node);
 
 /** For SIGHUP and struct gv_reload_hooks. The outcome is logged. */
 bool gv_reload(void *owner, struct gv_reload_report *report);
+
+/** For a timer: apply the edits of key files. */
+void gv_reload_watch_keys(void *owner);
 
 /** Free the tenants and keys of earlier reloads, if no loop uses them any more. */
 void gv_reload_reclaim(struct gv_node *node);

@@ -6,14 +6,18 @@
  *
  * The result is a new generation of what the loops share (proxy/latest.h). Requests under way and
  * workers' keys refer to earlier ones, so these stay until the node ends, and their number has a
- * limit. What grows with tenants and keys is freed as soon as all loops have left it. Service
- * thread.
+ * limit. What grows with tenants and keys is freed as soon as all loops have left it.
+ *
+ * A change of the key files makes a generation too, by the same steps, from a renewal of the keys
+ * alone (config/key_renewal.h). Service thread.
  */
 #include "grapevine/config/reload.h"
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/base/mem_limit.h"
+#include "grapevine/base/text.h"
+#include "grapevine/config/key_renewal.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/net/resident.h"
 #include "grapevine/proxy/access/lockouts.h"
@@ -23,6 +27,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+
+extern char **environ;
 
 /* Limit of administration: Reloads that change something, in the life of a process. Beyond: Reloads
  * are refused until the node restarts, since each leaves some KiB in memory. */
@@ -35,7 +41,9 @@ struct gv_generation {
     struct gv_tenants *tenants;     /* owned, until a generation that shares them takes them over */
     struct gv_generation *previous; /* owned; NULL: the start came before */
     uint32_t number;                /* from 1 */
-    bool has_dropped_tenants;       /* and so have all before it */
+    bool has_dropped_tenants;
+    bool is_renewal; /* `config` has only keys of its own, and borrows the rest from `previous` */
+    struct gv_key_renewal renewal;
 };
 
 struct reload {
@@ -44,6 +52,7 @@ struct reload {
     struct gv_reload_report *report;
     bool changes[GV_RELOAD_PART_COUNT];
     bool is_refused;
+    bool may_be_cut; /* a file seems to be half written, so the keys that it lacks stay in force */
 };
 
 static void free_generation(struct gv_node *node, struct gv_generation *generation)
@@ -58,7 +67,11 @@ static void free_generation(struct gv_node *node, struct gv_generation *generati
     gv_concurrency_free(own->concurrency != before->concurrency ? own->concurrency : NULL);
     gv_tenants_free(generation->tenants);
     gv_rate_limiter_free(own->rate_limiter != before->rate_limiter ? own->rate_limiter : NULL);
-    gv_config_deinit(&generation->config);
+    if (generation->is_renewal) {
+        gv_key_renewal_deinit(&generation->renewal, &generation->config);
+    } else {
+        gv_config_deinit(&generation->config);
+    }
     gv_mem_free(GV_MEM_GENERAL, generation);
 }
 
@@ -73,17 +86,21 @@ void gv_reload_free(struct gv_node *node)
 
 void gv_reload_reclaim(struct gv_node *node)
 {
-    struct gv_generation *old = node->generation != NULL ? node->generation->previous : NULL;
-    if (old == NULL || old->has_dropped_tenants ||
-        gv_latest_confirmed_count(node->latest) < node->proxy_count) {
+    if (!node->has_old_tenants || gv_latest_confirmed_count(node->latest) < node->proxy_count) {
         return;
     }
-    for (; old != NULL && !old->has_dropped_tenants; old = old->previous) {
+    bool is_borrowed = node->generation->is_renewal;
+    for (struct gv_generation *old = node->generation->previous; old != NULL; old = old->previous) {
         gv_tenants_free(old->tenants);
         old->tenants = NULL;
-        gv_config_drop_tenants(&old->config);
-        old->has_dropped_tenants = true;
+        if (is_borrowed && !old->is_renewal) {
+            is_borrowed = false;
+        } else if (!old->has_dropped_tenants) {
+            (old->is_renewal ? gv_key_renewal_drop_tenants : gv_config_drop_tenants)(&old->config);
+            old->has_dropped_tenants = true;
+        }
     }
+    node->has_old_tenants = false;
     gv_mem_trim();
 }
 
@@ -108,19 +125,37 @@ GV_PRINTF(2, 3) static void refuse(struct reload *reload, const char *format, ..
 
 /* ---- load and compare ---- */
 
-/* Errors refuse the reload. Warnings go to the log, where a start would have put them too. */
-static void take_message(struct reload *reload, struct gv_slice line)
+static const char error_prefix[] = "grapevine: error: ";
+static const char warning_prefix[] = "grapevine: note: WARNING: ";
+
+static bool skip_prefix(struct gv_slice *line, const char *prefix)
 {
-    static const char error[] = "grapevine: error: ";
-    static const char warning[] = "grapevine: note: WARNING: ";
-    if (gv_slice_starts_with(line, error)) {
-        refuse(reload, "%.*s", (int)(line.len - strlen(error)),
-               (const char *)line.data + strlen(error));
-    } else if (gv_slice_starts_with(line, warning)) {
-        struct gv_slice why = gv_slice_of(line.data + strlen(warning), line.len - strlen(warning));
-        /* Event: The configuration that a reload has read is valid, but may not be what was meant.
-         */
-        gv_log(GV_LOG_WARN, "reload.warning", GV_BYTES("why", why));
+    size_t len = strlen(prefix);
+    bool has_prefix = gv_slice_starts_with(*line, prefix);
+    if (has_prefix) {
+        *line = gv_slice_of(line->data + len, line->len - len);
+    }
+    return has_prefix;
+}
+
+/* Errors refuse the reload. Warnings go to the log, where a start would have put them too. */
+static void take_messages(struct reload *reload, struct gv_slice text)
+{
+    while (text.len > 0) {
+        struct gv_slice why = gv_text_take_line(&text);
+        if (skip_prefix(&why, warning_prefix)) {
+            /* Event: The configuration or the key files that the node has read again are valid, but
+             * may not be what was meant. */
+            gv_log(GV_LOG_WARN, "reload.warning", GV_BYTES("why", why));
+        } else if (!skip_prefix(&why, error_prefix)) {
+            continue;
+        } else if (reload->next->is_renewal) {
+            /* Event: A key file has changed and has an error. Keys that it lacks are revoked, and
+             * no new ones are accepted until it is mended. */
+            gv_log(GV_LOG_ERROR, "keys.unusable", GV_BYTES("why", why));
+        } else {
+            refuse(reload, "%.*s", (int)why.len, (const char *)why.data);
+        }
     }
 }
 
@@ -129,20 +164,29 @@ static void load(struct reload *reload)
     struct gv_buf messages;
     gv_buf_init(&messages, GV_MEM_GENERAL, REPORT_BYTES_MAX);
     bool is_good = reload->node->load_config(&reload->next->config, &messages) == GV_CONFIG_RUN;
-    struct gv_slice text = gv_buf_slice(&messages);
-    for (size_t start = 0, end = 0; end < text.len; end++) {
-        if (text.data[end] == '\n') {
-            take_message(reload, gv_slice_of(text.data + start, end - start));
-            start = end + 1;
-        }
-    }
+    take_messages(reload, gv_buf_slice(&messages));
     gv_buf_deinit(&messages);
     if (!is_good) {
         reload->next->config = (struct gv_config){.host = NULL}; /* it owns nothing */
+        reload->may_be_cut = true;
     }
     if (!is_good && !reload->is_refused) {
         refuse(reload, "the configuration cannot be read; grapevine --config-test says why");
     }
+}
+
+static void load_keys(struct reload *reload, const struct gv_config *wanted)
+{
+    struct gv_generation *next = reload->next;
+    struct gv_buf messages;
+    gv_buf_init(&messages, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    next->is_renewal = true;
+    if (!gv_key_renewal_init(&next->renewal, reload->node->shared.config, wanted, environ,
+                             &next->config, &messages)) {
+        refuse(reload, "out of memory");
+    }
+    take_messages(reload, gv_buf_slice(&messages));
+    gv_buf_deinit(&messages);
 }
 
 static bool loses_all(const struct gv_config_list *old, const struct gv_config_list *fresh)
@@ -177,11 +221,14 @@ static void compare(struct reload *reload)
         add_line(&reload->report->changed, "tenant-rate-limit-config");
     }
     if (had_file && !has_file) {
+        reload->may_be_cut = true;
         refuse(reload, "%s sets no option any more; if that is meant, restart", fresh->config_file);
     }
-    if (loses_all(&old->api_keys, &fresh->api_keys) ||
-        loses_all(&old->tenant_api_keys, &fresh->tenant_api_keys) ||
-        loses_all(&old->control_keys, &fresh->control_keys)) {
+    if (!reload->next->is_renewal && (loses_all(&old->api_keys, &fresh->api_keys) ||
+                                      loses_all(&old->tenant_api_keys, &fresh->tenant_api_keys) ||
+                                      loses_all(&old->control_keys, &fresh->control_keys) ||
+                                      (old->has_api_keys && !fresh->has_api_keys))) {
+        reload->may_be_cut = true;
         refuse(
             reload,
             "no key is left of clients, tenants or operators; only a restart takes away the last");
@@ -227,7 +274,9 @@ static enum gv_err make_parts(struct reload *reload)
             gv_rate_limiter_inherit(shared->rate_limiter, reload->node->shared.rate_limiter);
         }
     }
-    if (err == GV_OK && config->tenant_api_keys.count + config->api_keys.count > 0 &&
+    /* When the last key is revoked, an empty table keeps inference closed. */
+    if (err == GV_OK &&
+        (config->tenant_api_keys.count + config->api_keys.count > 0 || shared->tenants != NULL) &&
         (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_RATE_LIMIT])) {
         err = gv_tenants_new(config, shared->rate_limiter, &reload->next->tenants);
         shared->tenants = reload->next->tenants;
@@ -283,7 +332,10 @@ static enum gv_err tell_mesh(struct reload *reload)
 {
     struct gv_node *node = reload->node;
     const struct gv_config *config = node->shared.config;
-    enum gv_err err = gv_mesh_set_providers(node->mesh, config->providers);
+    bool keeps_providers =
+        node->generation->is_renewal && node->generation->renewal.providers == NULL;
+    enum gv_err err =
+        keeps_providers ? GV_OK : gv_mesh_set_providers(node->mesh, config->providers);
     if (err == GV_OK && reload->changes[GV_RELOAD_RATE_LIMIT]) {
         err = gv_mesh_set_rate_limiter(node->mesh, node->shared.rate_limiter);
     }
@@ -312,7 +364,8 @@ static void log_changes(const struct reload *reload, const struct gv_config *old
         }
     }
     if (reload->changes[GV_RELOAD_KEYS]) {
-        /* Event: A reload has changed API keys. The fields count the keys that are in force now. */
+        /* Event: A reload or an edit of a key file has changed API keys. The fields count the keys
+         * that are in force now. */
         gv_log(GV_LOG_INFO, "keys.replaced", GV_UINT("clients", config->api_keys.count),
                GV_UINT("tenants", config->tenant_api_keys.count),
                GV_UINT("operators", config->control_keys.count));
@@ -328,6 +381,7 @@ static void commit(struct reload *reload)
         reload->next->tenants = node->generation->tenants;
         node->generation->tenants = NULL;
     }
+    node->has_old_tenants = node->generation != NULL;
     node->generation = reload->next;
     reload->next = NULL;
     gv_mutex_lock(&node->lock);
@@ -353,21 +407,34 @@ static void commit(struct reload *reload)
     log_changes(reload, old);
 }
 
-static void run(struct reload *reload)
+static bool begin(struct reload *reload)
 {
     struct gv_node *node = reload->node;
-    struct gv_generation *next = reload->next;
+    gv_reload_reclaim(node);
+    struct gv_generation *next = gv_mem_new(GV_MEM_GENERAL, sizeof *next);
+    if (next == NULL) {
+        refuse(reload, "out of memory");
+        return false;
+    }
     next->previous = node->generation;
     next->number = next->previous != NULL ? next->previous->number + 1 : 1;
     next->shared = node->shared;
     next->shared.config = &next->config;
-    load(reload);
+    reload->next = next;
+    return true;
+}
+
+/* Commit what was loaded, if it is new and nothing refuses it. Otherwise reload->next stays. */
+static void apply(struct reload *reload)
+{
+    const struct gv_config *fresh = &reload->next->config;
     if (!reload->is_refused) {
         compare(reload);
     }
-    bool is_new = reload->report->changed.len > 0 ||
-                  memcmp(next->config.origins, node->shared.config->origins,
-                         sizeof next->config.origins) != 0;
+    bool is_new =
+        reload->report->changed.len > 0 ||
+        memcmp(fresh->origins, reload->node->shared.config->origins, sizeof fresh->origins) != 0 ||
+        (!reload->next->is_renewal && !gv_key_files_are_same(fresh, reload->node->shared.config));
     if (!reload->is_refused && is_new) {
         prepare(reload);
     }
@@ -376,17 +443,63 @@ static void run(struct reload *reload)
     } else {
         gv_buf_clear(&reload->report->changed);
         gv_buf_clear(&reload->report->waiting);
-        free_generation(node, next);
     }
+}
+
+static void init_report(struct gv_reload_report *report)
+{
+    gv_buf_init(&report->changed, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    gv_buf_init(&report->reasons, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    gv_buf_init(&report->warnings, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    gv_buf_init(&report->waiting, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+}
+
+static void renew_keys(struct gv_node *node, const struct gv_config *wanted)
+{
+    struct gv_reload_report report;
+    struct reload reload = {.node = node, .report = &report};
+    init_report(&report);
+    if (begin(&reload)) {
+        load_keys(&reload, wanted);
+        apply(&reload);
+    }
+    if (reload.next != NULL) {
+        free_generation(node, reload.next);
+    }
+    gv_reload_report_deinit(&report);
+}
+
+/* A file that has changed must stay the same for one more period, so that its writer can finish. */
+void gv_reload_watch_keys(void *owner)
+{
+    struct gv_node *node = owner;
+    uint64_t stamp = gv_key_files_stamp(node->shared.config);
+    if (stamp == node->seen_key_stamp && stamp != node->read_key_stamp &&
+        node->phase == GV_NODE_RUNNING) {
+        node->read_key_stamp = stamp;
+        renew_keys(node, NULL);
+    }
+    node->seen_key_stamp = stamp;
+}
+
+/* A reload that is refused still revokes keys, since nobody may keep access by another mistake. */
+static void run(struct reload *reload)
+{
+    load(reload);
+    apply(reload);
+    if (reload->next == NULL) {
+        return;
+    }
+    if (reload->is_refused && !reload->may_be_cut) {
+        renew_keys(reload->node, &reload->next->config);
+    }
+    free_generation(reload->node, reload->next);
 }
 
 bool gv_reload(void *owner, struct gv_reload_report *report)
 {
     struct reload reload = {.node = owner, .report = report};
-    gv_buf_init(&report->changed, GV_MEM_GENERAL, REPORT_BYTES_MAX);
-    gv_buf_init(&report->reasons, GV_MEM_GENERAL, REPORT_BYTES_MAX);
-    gv_buf_init(&report->warnings, GV_MEM_GENERAL, REPORT_BYTES_MAX);
-    gv_buf_init(&report->waiting, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    init_report(report);
     gv_certs_reload(reload.node);
     if (reload.node->phase != GV_NODE_RUNNING) {
         refuse(&reload, "the node is shutting down");
@@ -394,11 +507,7 @@ bool gv_reload(void *owner, struct gv_reload_report *report)
     }
     gv_notify_reloading();
     gv_mem_limit_set(gv_memory_limit(), gv_resident_bytes); /* a container can be resized */
-    gv_reload_reclaim(reload.node);
-    reload.next = gv_mem_new(GV_MEM_GENERAL, sizeof *reload.next);
-    if (reload.next == NULL) {
-        refuse(&reload, "out of memory");
-    } else {
+    if (begin(&reload)) {
         run(&reload);
     }
     if (!reload.is_refused) {

@@ -122,6 +122,17 @@ bool gv_mesh_keys_digest_secret(struct gv_mesh *mesh, uint8_t secret[GV_KEY_BYTE
     return err == GV_OK;
 }
 
+bool gv_mesh_keys_derive(struct gv_mesh *mesh, struct gv_key_id id, enum gv_key_purpose purpose,
+                         struct gv_slice context, uint8_t key[GV_KEY_BYTES])
+{
+    struct gv_keys *keys = mesh->keys;
+    gv_mutex_lock(&keys->lock);
+    bool has_key =
+        keys->wanted != NULL && gv_keyring_derive(keys->wanted, id, purpose, context, key) == GV_OK;
+    gv_mutex_unlock(&keys->lock);
+    return has_key;
+}
+
 /* ---- changes: begin() a copy, change it, finish() ----------------------------------------------
  */
 

@@ -5,6 +5,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/config/text_file.h"
 #include "grapevine/http/date.h"
+#include "grapevine/http/mask.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/upstream/upstream.h"
@@ -22,6 +23,7 @@ struct gv_http_call {
     struct gv_upstream upstream;
     struct gv_buf request; /* owned */
     struct gv_buf body;    /* owned: the answer's */
+    struct gv_buf key;     /* owned: the API key that was sent, with a NUL; empty without */
     uint16_t status;
     uint64_t retry_after_s;
     bool is_truncated;
@@ -47,6 +49,7 @@ static void retire(struct gv_http_call *call)
 static void free_call(struct gv_http_call *call)
 {
     gv_config_wipe_text(&call->request); /* it may hold a key */
+    gv_config_wipe_text(&call->key);
     gv_buf_deinit(&call->body);
     gv_mem_free(GV_MEM_NET, call);
 }
@@ -60,6 +63,9 @@ static void finish(struct gv_http_call *call, enum gv_cause cause)
     if (cause != GV_CAUSE_NONE) {
         response.loss = call->upstream.endpoint->loss;
     } else {
+        if (call->status >= 400 && call->key.len > 0) { /* An error may quote the request. */
+            gv_mask(&call->body, gv_slice_text((const char *)gv_buf_slice(&call->key).data));
+        }
         response.status = call->status;
         response.retry_after_s = call->retry_after_s;
         response.body = gv_buf_slice(&call->body);
@@ -127,14 +133,20 @@ static const struct gv_upstream_events events = {on_head, on_body, on_end, on_br
 
 /* ---- calls ---- */
 
+static const char *key_of(const struct gv_http_call_request *request)
+{
+    if (request->api_key != NULL) {
+        return request->api_key;
+    }
+    return request->worker != NULL ? gv_worker_key(request->worker) : "";
+}
+
 /* Write the request line, Host and Authorization. */
 static enum gv_err write_start(struct gv_buf *out, const struct gv_uri *uri,
                                const struct gv_http_call_request *request)
 {
     const struct gv_worker *worker = request->worker;
-    const char *api_key = request->api_key != NULL ? request->api_key
-                          : worker != NULL         ? gv_worker_key(worker)
-                                                   : "";
+    const char *api_key = key_of(request);
     if (worker != NULL && (strlen(uri->prefix) + strlen(request->path) > TARGET_BYTES ||
                            strlen(api_key) > API_KEY_MAX)) {
         return GV_EINVAL;
@@ -202,7 +214,12 @@ enum gv_err gv_http_call_start(struct gv_http_calls *calls, struct gv_endpoint *
     }
     gv_buf_init(&call->request, GV_MEM_NET, REQUEST_BYTES + request->head.len + request->json.len);
     gv_buf_init(&call->body, GV_MEM_NET, request->body_max_bytes);
+    struct gv_slice key = gv_slice_text(key_of(request));
+    gv_buf_init(&call->key, GV_MEM_NET, key.len + 1);
     enum gv_err err = write_request(&call->request, endpoint, request);
+    if (err == GV_OK && key.len > 0) {
+        err = gv_buf_append(&call->key, gv_slice_of(key.data, key.len + 1));
+    }
     if (err == GV_OK) {
         struct gv_upstream_limits limits = {.connect_ms = request->connect_ms};
         struct gv_upstream_request whole = {.head = gv_buf_slice(&call->request)};

@@ -30,6 +30,8 @@ struct batch {
     struct gv_addr *found; /* borrowed; not NULL: the host is only looked up, into this */
     size_t found_count;
     const struct fetch_options *options;
+    const char *api_key; /* borrowed; NULL: none */
+    bool is_repeat;      /* only the requests that want another key are sent, and get that one */
 };
 
 /* One request under way. */
@@ -41,6 +43,7 @@ struct transfer {
     struct gv_addr addrs[FETCH_ADDRS_MAX];
     size_t addr_count;
     size_t addr_next;
+    const char *api_key; /* borrowed; NULL: none */
     bool ended;
 };
 
@@ -62,6 +65,14 @@ static void finish(struct transfer *transfer, enum gv_err err)
 static void on_head(void *owner, const struct gv_head *head)
 {
     struct transfer *transfer = owner;
+    struct fetch *fetch = transfer->fetch;
+    fetch->reached = transfer->destination.addr;
+    if (transfer->batch->options->found_key != NULL && !transfer->batch->is_repeat &&
+        !fetch->is_anonymous &&
+        !gv_operator_key_find(gv_head_find(head, GV_OPERATOR_KEY_HEADER),
+                              &transfer->destination.addr, fetch->own_key)) {
+        fetch->own_key[0] = '\0';
+    }
     if (head->has_content_length && head->content_length > REPLY_MAX) {
         finish(transfer, GV_ETOOBIG);
     } else if (transfer->fetch->on_head != NULL) {
@@ -104,16 +115,16 @@ static void call_next(struct transfer *transfer, enum gv_err err)
     const struct fetch *fetch = transfer->fetch;
     struct gv_http_client *client = transfer->batch->client;
     const char *method = fetch->body.data != NULL ? "POST" : "GET";
-    struct gv_http_call_request request = {
-        .api_key = fetch->is_anonymous ? NULL : transfer->batch->options->api_key,
-        .method = fetch->method != NULL ? fetch->method : method,
-        .path = fetch->path,
-        .json = fetch->body,
-        .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
-        .on_head = on_head,
-        .on_body = on_body,
-        .on_done = on_done,
-        .owner = transfer};
+    struct gv_http_call_request request = {.api_key =
+                                               fetch->is_anonymous ? NULL : transfer->api_key,
+                                           .method = fetch->method != NULL ? fetch->method : method,
+                                           .path = fetch->path,
+                                           .json = fetch->body,
+                                           .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
+                                           .on_head = on_head,
+                                           .on_body = on_body,
+                                           .on_done = on_done,
+                                           .owner = transfer};
     while (transfer->addr_next < transfer->addr_count) {
         struct gv_endpoint *endpoint;
         transfer->destination.addr = transfer->addrs[transfer->addr_next++];
@@ -261,25 +272,41 @@ static void run(struct batch *batch)
     gv_timer_close(deadline);
 }
 
-static void carry_out(struct batch *batch, struct fetch *fetches)
+/* The key with which a refused request is worth repeating; NULL: there is none. */
+static const char *find_better_key(const struct batch *batch, const struct fetch *fetch)
 {
-    size_t count = batch->count;
+    const char *key = fetch->own_key[0] != '\0' ? fetch->own_key : batch->options->found_key;
+    bool is_refused = fetch->err == GV_OK && fetch->status == 401 && !fetch->is_anonymous;
+    bool is_new = key != NULL && key[0] != '\0' &&
+                  (batch->api_key == NULL || strcmp(key, batch->api_key) != 0);
+    return is_refused && is_new ? key : NULL;
+}
+
+static void carry_out(struct batch *batch, struct fetch *fetches, size_t count)
+{
     struct transfer *transfers = gv_mem_new(GV_MEM_GENERAL, (count + 1) * sizeof *transfers);
     for (size_t i = 0; i < count; i++) {
+        const char *key = batch->is_repeat ? find_better_key(batch, &fetches[i]) : batch->api_key;
+        if (batch->is_repeat && key == NULL) {
+            continue;
+        }
+        if (batch->is_repeat) {
+            fetch_deinit(&fetches[i]);
+        }
         fetches[i].err = GV_ENOMEM;
         gv_buf_init(&fetches[i].reply, GV_MEM_BUFFER, REPLY_MAX);
+        if (transfers != NULL) {
+            transfers[batch->count++] =
+                (struct transfer){.batch = batch, .fetch = &fetches[i], .api_key = key};
+        }
     }
-    if (transfers == NULL || gv_loop_new("vinectl", &batch->loop) != GV_OK) {
+    if (batch->count == 0 || gv_loop_new("vinectl", &batch->loop) != GV_OK) {
         gv_mem_free(GV_MEM_GENERAL, transfers);
         return;
     }
-    if (count > 0 && gv_resolver_open(batch->loop, &batch->resolver) == GV_OK) {
-        for (size_t i = 0; i < count; i++) {
-            transfers[i].batch = batch;
-            transfers[i].fetch = &fetches[i];
-        }
+    if (gv_resolver_open(batch->loop, &batch->resolver) == GV_OK) {
         batch->transfers = transfers;
-        batch->open_count = count;
+        batch->open_count = batch->count;
         run(batch);
         gv_resolver_close(batch->resolver);
     }
@@ -290,15 +317,31 @@ static void carry_out(struct batch *batch, struct fetch *fetches)
 
 void fetch_all(struct fetch *fetches, size_t count, const struct fetch_options *options)
 {
-    struct batch batch = {.count = count, .options = options};
-    carry_out(&batch, fetches);
+    char *found = options->found_key;
+    char sent[GV_OWN_KEY_BYTES];
+    (void)snprintf(sent, sizeof sent, "%s", found != NULL ? found : "");
+    const char *api_key = sent[0] != '\0' ? sent : options->api_key;
+    carry_out(&(struct batch){.options = options, .api_key = api_key}, fetches, count);
+    for (size_t i = 0; found != NULL && i < count; i++) {
+        if (fetches[i].own_key[0] != '\0') {
+            memcpy(found, fetches[i].own_key, GV_OWN_KEY_BYTES);
+            break;
+        }
+    }
+    for (size_t i = 0; options->find_key != NULL && api_key == NULL && i < count; i++) {
+        if (found != NULL && found[0] == '\0' && fetches[i].status == 401) {
+            options->find_key(&fetches[i].reached, found);
+        }
+    }
+    carry_out(&(struct batch){.options = options, .api_key = api_key, .is_repeat = true}, fetches,
+              count);
 }
 
 size_t fetch_addresses(struct fetch *fetch, const struct fetch_options *options,
                        struct gv_addr addrs[FETCH_ADDRS_MAX])
 {
-    struct batch batch = {.count = 1, .options = options, .found = addrs};
-    carry_out(&batch, fetch);
+    struct batch batch = {.options = options, .found = addrs};
+    carry_out(&batch, fetch, 1);
     return batch.found_count;
 }
 

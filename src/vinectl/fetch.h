@@ -7,6 +7,7 @@
 #include "grapevine/base/addr.h"
 #include "grapevine/base/buf.h"
 #include "grapevine/base/err.h"
+#include "grapevine/crypto/operator_key.h"
 
 /* Limit of administration: Addresses of one endpoint's name that vinectl tries. Beyond: Further
  * ones are not used. */
@@ -31,15 +32,23 @@ struct fetch {
     void (*on_reply)(const struct fetch *fetch); /* `reply` has grown */
     void *owner;                                 /* borrowed */
     /* the result */
-    enum gv_err err;     /* GV_OK: there is a response */
-    uint16_t status;     /* of the response */
-    struct gv_buf reply; /* owned; fetch_deinit() */
-    char detail[256];    /* what `err` does not say; "" */
+    enum gv_err err;                /* GV_OK: there is a response */
+    uint16_t status;                /* of the response */
+    struct gv_buf reply;            /* owned; fetch_deinit() */
+    char detail[256];               /* what `err` does not say; "" */
+    struct gv_addr reached;         /* where the response is from */
+    char own_key[GV_OWN_KEY_BYTES]; /* of a node on this host, if it has named the file; else "" */
 };
 
 /* The same for all requests of a batch. Everything is borrowed. */
 struct fetch_options {
     const char *api_key; /* NULL: none */
+    /* GV_OWN_KEY_BYTES for the operator key of a node on this host. Once one has named its file,
+     * that key is sent in place of `api_key`. NULL: none is looked for. */
+    char *found_key;
+    /* Called if a node at `addr` refuses a request without any key; it may set `found_key`. May be
+     * NULL. */
+    void (*find_key)(const struct gv_addr *addr, char found_key[GV_OWN_KEY_BYTES]);
     const char *ca;      /* https: PEM file of the certificate authority; NULL: the system's */
     const char *cert;    /* https: PEM file of the client certificate; NULL: none */
     const char *key;     /* https: PEM file of its key */

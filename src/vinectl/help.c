@@ -51,8 +51,9 @@ static const struct entry flags[] = {
      "the data or admin port of any node, the cluster's DNS name, or a load balancer; "
      "also HOST:PORT, HOST or :PORT "
      "[$GRAPEVINE_ENDPOINT, else 127.0.0.1:30000]"},
-    {CONNECTION, "the API key, if the cluster requires one", "--api-key-file FILE",
-     "the API key, if the cluster requires one: the first in the file [$VINECTL_API_KEY_FILE, else "
+    {CONNECTION, "an operator's key; on a node's host, vinectl finds one", "--api-key-file FILE",
+     "an operator's key: the first in the file. On a node's host, vinectl finds the node's own "
+     "if it may read the state directory [$VINECTL_API_KEY_FILE, else "
      "$GRAPEVINE_API_KEY_FILE, which also sets the keys of a node started with it]"},
     {CONNECTION, NULL, "--cacert FILE",
      "https: the certificate authority of the nodes' certificates [$GRAPEVINE_CACERT, else "

@@ -7,6 +7,7 @@
  */
 #include "vinectl/command_flags.h"
 #include "vinectl/help.h"
+#include "vinectl/request.h"
 #include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 #include "vinectl/watch.h"
@@ -24,8 +25,6 @@
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
-
-#define USUAL_PORT "30000"
 
 /* Limit of administration: Seconds of the --timeout or --interval of vinectl. Beyond: The command
  * is refused. */
@@ -168,8 +167,9 @@ static enum outcome apply_endpoint(struct values *values, struct context *contex
     const char *colon = strrchr(text, ':');
     bool has_scheme = strstr(text, "://") != NULL;
     bool needs_port = !has_scheme && (colon == NULL || strchr(colon, ']') != NULL);
-    int len = snprintf(values->url, sizeof values->url, "%s%s%s%s", has_scheme ? "" : "http://",
-                       text[0] == ':' ? "127.0.0.1" : "", text, needs_port ? ":" USUAL_PORT : "");
+    int len =
+        snprintf(values->url, sizeof values->url, "%s%s%s%s", has_scheme ? "" : "http://",
+                 text[0] == ':' ? "127.0.0.1" : "", text, needs_port ? ":" REQUEST_USUAL_PORT : "");
     struct gv_uri uri;
     /* Only URLs of workers may name a rank. A number alone is more likely a port than a host. */
     if ((size_t)len >= sizeof values->url || (needs_port && strchr(text, '/') != NULL) ||

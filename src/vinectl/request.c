@@ -9,9 +9,41 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The endpoint may be another node, or a name that does not lead to this host. The node at the
+ * usual port here then has the key, which goes only to an address that it lists as a running
+ * member's. */
+static void find_key_for_member(const struct gv_addr *addr, char found_key[GV_OWN_KEY_BYTES])
+{
+    char key[GV_OWN_KEY_BYTES] = "";
+    struct fetch fetch = {.url = "http://127.0.0.1:" REQUEST_USUAL_PORT,
+                          .path = "/grapevine/v1/nodes"};
+    if (gv_addr_is_loopback(addr)) {
+        return;
+    }
+    fetch_all(&fetch, 1, &(struct fetch_options){.found_key = key, .timeout_ms = FETCH_GRACE_MS});
+    struct gv_slice reply = gv_buf_slice(&fetch.reply);
+    json_t *json = reply.len > 0 ? json_loadb((const char *)reply.data, reply.len, 0, NULL) : NULL;
+    const json_t *members = json_object_get(json, "nodes");
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *authority = strstr(text_of(member, "http_url"), "://");
+        struct gv_addr listed;
+        if (authority != NULL && strcmp(text_of(member, "status"), "alive") == 0 &&
+            gv_addr_parse(gv_slice_text(authority + strlen("://")), 0, &listed) == GV_OK &&
+            gv_addr_equal(&listed, addr)) {
+            memcpy(found_key, key, GV_OWN_KEY_BYTES);
+        }
+    }
+    json_decref(json);
+    fetch_deinit(&fetch);
+}
+
 struct fetch_options request_options(const struct context *context)
 {
+    static char found_key[GV_OWN_KEY_BYTES]; /* It serves for all rounds of a command. */
     return (struct fetch_options){.api_key = context->api_key,
+                                  .found_key = found_key,
+                                  .find_key = find_key_for_member,
                                   .ca = context->ca,
                                   .cert = context->cert,
                                   .key = context->key,
@@ -71,7 +103,7 @@ json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum ou
     }
     if (fetch->status == 401) {
         snprintf(error, ERROR_BYTES,
-                 "%s: the key is missing or was not accepted (401); give one with --api-key-file",
+                 "%s: the key is missing or was not accepted (401); " REQUEST_KEY_ADVICE,
                  fetch->url);
         *outcome = OUTCOME_REFUSED;
         return NULL;

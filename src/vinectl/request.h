@@ -8,7 +8,12 @@
 #include "vinectl/fetch.h"
 #include "vinectl/vinectl.h"
 
-#define ERROR_BYTES 512
+#define ERROR_BYTES        512
+#define REQUEST_USUAL_PORT "30000"
+
+#define REQUEST_KEY_ADVICE                                                                         \
+    "give an operator's with --api-key-file, or run vinectl on a node's host as root or as the "   \
+    "node's user"
 
 struct fetch_options request_options(const struct context *context);
 

@@ -35,7 +35,7 @@ export const as = (tenant) => bearer(tenant ? `key-${tenant}` : OPERATOR_KEY);
 
 export const startNodeWith = async (t, engines, options) => {
   const file = `${folder}/access-${++count}.yaml`;
-  const configure = (change) => replaceFile(file, Object.entries({ api_key: [OPERATOR_KEY, 'sesame'], ...options, ...change })
+  const configure = (change) => replaceFile(file, Object.entries({ api_key: [OPERATOR_KEY, 'sesame'], admin_access: 'clients', ...options, ...change })
     .map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`).join(''));
   configure({});
   const node = await startNodeFor(t, engines, '--config', file);

@@ -5,7 +5,7 @@ import { PATIENT_OVERVIEW, inMesh, needsReleases, releaseOf, startEngine, startM
 import { chat } from './requests.js';
 import { listen, sendJson } from './servers.js';
 import { readUntil } from './until.js';
-import { overviewWhen, read } from './views.js';
+import { overviewWhen, read, sharedKey } from './views.js';
 import { vinectl } from './vinectl.js';
 
 const KEY = 'sesame'; // the one that vinectl() sends
@@ -17,7 +17,7 @@ const ofKind = (findings, wanted) => findings.find(({ kind }) => kind === wanted
 
 for (const [option, value] of [['retry-max-retries', '7'], ['tenant-api-keys', 'acme:private']]) {
   test(`all views name the node that differs in --${option}`, async (t) => {
-    const nodes = await startReadyCluster(t, 3, (name) => [...FLAGS, '--api-key', KEY, ...(name === 'b' ? [`--${option}`, value] : [])]);
+    const nodes = await startReadyCluster(t, 3, (name) => [...FLAGS, ...sharedKey(KEY), ...(name === 'b' ? [`--${option}`, value] : [])]);
     for (const node of nodes.slice(0, 2)) {
       const overview = await overviewWhen(node, (seen) => seen.nodes.every(({ traffic }) => traffic), KEY);
       const finding = ofKind(overview.alarms, 'options');

@@ -11,12 +11,12 @@ import { REQUESTS, STREAM_PATHS, addWorker, follow, send, textOfFailed } from '.
 import { sendJson, startOwnEngine } from './servers.js';
 import { APIS, PATHS, control, question } from './turns.js';
 import { until } from './until.js';
-import { OPERATOR_KEY, awaitKnownModel, sumOf } from './views.js';
+import { OPERATOR_KEY, awaitKnownModel, sharedKey, sumOf } from './views.js';
 
 const MODEL = 'mock-model';
 const GO = { 'x-stainless-lang': 'go' };
 const VERCEL = { 'user-agent': 'ai/6.0.347 ai-sdk/provider-utils/4.0.0 runtime/node.js/20' };
-const KEYS = ['--api-key', OPERATOR_KEY, '--tenant-api-key', 'team:key'];
+const KEYS = [...sharedKey(OPERATOR_KEY), '--tenant-api-key', 'team:key'];
 const LANGCHAIN_CHUNK_TIMEOUT_S = 120;
 const COMMENT_PATHS = STREAM_PATHS.filter((path) => path !== '/v1/messages');
 

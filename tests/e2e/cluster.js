@@ -80,10 +80,13 @@ export const launchNode = (t, ...given) => {
 };
 
 // Returns when the node listens: at `url` for clients, at `metrics` for operators, and at `mesh` for other nodes.
+// `key` is its sharedKey(), if it has one.
 export const startNode = async (t, ...given) => {
   const node = launchNode(t, ...given);
   const [, name, http, mesh, metrics] = await printed(node, /node (\S+) http=(\S+) mesh=(\S+) metrics=(\S+)\n/);
-  return Object.assign(node, { name, url: `http://${http}`, metrics: `http://${metrics}`, mesh });
+  const key = given.includes('--api-key') && (given.includes('--admin-access') || given[0].env?.GRAPEVINE_ADMIN_ACCESS)
+    ? given[given.indexOf('--api-key') + 1] : undefined;
+  return Object.assign(node, { name, key, url: `http://${http}`, metrics: `http://${metrics}`, mesh });
 };
 
 // Returns when the node and all its workers are ready.

@@ -11,7 +11,7 @@ import { stop } from './programs.js';
 import { send } from './requests.js';
 import { listen, sendJson, startOwnEngine } from './servers.js';
 import { until } from './until.js';
-import { bearer, metricsOf } from './views.js';
+import { bearer, metricsOf, sharedKey } from './views.js';
 import { expectRun, vinectl } from './vinectl.js';
 
 const NO_EVENTS = ['--kv-events', 'off'];
@@ -143,7 +143,8 @@ describe('engines', { concurrency: 4 }, () => {
 
   test('are shown the key that requests would have, which is never printed', async (t) => {
     const { url } = await mock(t, '--worker-api-key', 'sesame');
-    await Promise.all([[true, '--worker-api-key', 'sesame'], [true, '--api-key', 'sesame', '--api-key', 'second'],
+    await Promise.all([[true, '--worker-api-key', 'sesame'], [true, ...sharedKey('sesame')],
+      [false, ...sharedKey('sesame'), '--api-key', 'second'],
       [false, '--worker-api-key', 'sesame-2'], [false], [false, '--disable-health-check']].map(async ([isGood, ...flags]) => {
       const run = await doctor(await nodeFor(t, [url], ...NO_EVENTS, ...flags));
       expectFindings(run, isGood ? [] : [`${url} key --worker-api-key-file`]);
@@ -334,7 +335,7 @@ describe('nodes', { concurrency: true }, () => {
     const down = `http://127.0.0.1:${await freePort()}`;
     expectFindings(await doctor(await nodeFor(t, [url, down], ...NO_EVENTS, ...limits('*'))),
       ['tenant * limits --tenant-api-keys', `${down} ready null`]);
-    const node = await nodeFor(t, [url], ...NO_EVENTS, '--api-key', 'sesame', '--tenant-api-keys', 'acme:secret',
+    const node = await nodeFor(t, [url], ...NO_EVENTS, ...sharedKey('sesame'), '--tenant-api-keys', 'acme:secret',
       ...limits('*', 'acme', 'acme:mock-model', 'acme:mock-*', 'acme:mock', 'acme:llama-*'));
     expectFindings(await doctor(node), ['mock', 'llama-*'].map((model) => `tenant acme, model ${model} limits --tenant-token-limit`));
     assert.equal((await fetch(`${node.url}/grapevine/v1/doctor`, { method: 'POST', body: '{}', headers: bearer('secret') })).ok, false);

@@ -7,7 +7,7 @@ import { stop } from './programs.js';
 import { answerProbe, listen } from './servers.js';
 import { APIS, PATHS, control, essenceOf, eventsOf, isError, post, question, stream } from './turns.js';
 import { until } from './until.js';
-import { bearer, statsOf, workersOf } from './views.js';
+import { bearer, sharedKey, statsOf, workersOf } from './views.js';
 
 const RARE_PROBES = ['--health-check-interval-secs', '3600'];
 const untilReady = (router, count, key) => until('ready workers', async () =>
@@ -40,9 +40,9 @@ describe('engines that have got another key', { concurrency: true }, () => {
   const setups = {
     '--worker-api-key, 401': { status: 401, flags: ['--worker-api-key', 'old'] },
     '--worker-api-key, 403': { status: 403, flags: ['--worker-api-key', 'old'] },
-    'the one --api-key': { status: 401, key: 'old', flags: ['--api-key', 'old'] },
+    'the one --api-key': { status: 401, key: 'old', flags: [...sharedKey('old')] },
     'a tenant, whose key is not forwarded':
-      { status: 401, key: 'sk-a', admin: 'old', flags: ['--api-key', 'old', '--tenant-api-keys', 'a:sk-a'] },
+      { status: 401, key: 'sk-a', admin: 'old', flags: [...sharedKey('old'), '--tenant-api-keys', 'a:sk-a'] },
   };
 
   for (const [name, { status, key, admin = key, flags }] of Object.entries(setups)) {

@@ -1,30 +1,13 @@
 // Every route of a node and of its engines, for every kind of caller, at both ports: who is refused, what is charged, and
-// that a refused request reaches no engine and changes nothing. The routes come from the pages that the tables generate.
+// that a refused request reaches no engine and changes nothing. setups.test.js has the other kinds of nodes and callers.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { startNodeFor } from './cluster.js';
+import { ENGINE_ROUTES, OWN_ROUTES } from './route_table.js';
 import { answerProbe, listen, sendJson } from './servers.js';
 import { model } from './tenancy.js';
 import { until } from './until.js';
 import { OPERATOR_KEY, bearer, read, sumOf } from './views.js';
-
-const reference = (name) => readFileSync(new URL(`../../docs/reference/${name}`, import.meta.url), 'utf8');
-const filled = (path) => path.replaceAll(/\{\w+\}/g, 'x_1').replace('*', 'other');
-
-const OWN_ROUTES = Object.entries(JSON.parse(reference('openapi.json')).paths).flatMap(([path, methods]) =>
-  Object.entries(methods).map(([method, { 'x-access': access, 'x-charge': charge }]) =>
-    ({ method: method.toUpperCase(), path: filled(path), access, charge, isOwn: true })));
-
-// A path that is closed to tenants is tried with GET.
-const ENGINE_ROUTES = [
-  ...[...reference('paths.md').matchAll(/^\| `(\/[^`]*)` \| \w+ \| ([^|]*) \| \w+ \|/gm)].flatMap(([, path, methods]) =>
-    (methods.match(/GET|POST|PUT|DELETE/g) ?? [undefined]).map((method) =>
-      ({ method: method ?? 'GET', path: filled(path), access: method ? 'inference' : 'client', charge: 'request' }))),
-  { method: 'POST', path: '/not/known', access: 'client' },
-  { method: 'POST', path: '/v1/load_lora_adapter', access: 'change' },
-  { method: 'POST', path: '/sleep', access: 'change' },
-].filter(({ method, path }) => !OWN_ROUTES.some((own) => own.method === method && own.path === path));
 
 const KEYS = { nobody: undefined, stranger: 'wrong', tenant: 'key-a', client: 'key-all', user: 'key-user', admin: OPERATOR_KEY };
 const OPERATORS = ['--control-plane-api-keys', 'u:Reader:user:key-user', `o:Owner:admin:${OPERATOR_KEY}`];
@@ -32,10 +15,10 @@ const OPERATORS = ['--control-plane-api-keys', 'u:Reader:user:key-user', `o:Owne
 // Who may call a route at a node that has operators.
 const ADMITTED = {
   none: Object.keys(KEYS),
-  optional: ['nobody', 'tenant', 'client', 'user', 'admin'],
+  any: ['tenant', 'client', 'user', 'admin'],
   inference: ['tenant', 'client'],
   client: ['client'],
-  metrics: ['client', 'user', 'admin'],
+  metrics: ['user', 'admin'],
   read: ['user', 'admin'],
   change: ['admin'],
 };
@@ -85,7 +68,7 @@ const HEADERS = { Authorization: bearer, 'x-api-key': (key) => (key ? { 'x-api-k
 
 for (const [name, headersOf] of Object.entries(HEADERS)) {
   test(`each route refuses all whom its row does not name, before any work, with the key in ${name}`, async (t) => {
-    const { engines, node } = await start(t, 2, '--prometheus-require-key');
+    const { engines, node } = await start(t, 2);
     const doors = [...OWN_ROUTES.map((route) => [node.metrics, route]), ...[...OWN_ROUTES, ...ENGINE_ROUTES].map((route) => [node.url, route])];
     assert.ok(OWN_ROUTES.length > 50 && ENGINE_ROUTES.length > 70);
     const callAll = async (isAdmitted) => {
@@ -107,7 +90,7 @@ for (const [name, headersOf] of Object.entries(HEADERS)) {
 }
 
 test('a trailing slash changes neither who may call a route, nor its response, nor what engines get', async (t) => {
-  const { engines, node } = await start(t, 1, '--prometheus-require-key', '--disable-retries');
+  const { engines, node } = await start(t, 1, '--disable-retries');
   // Below the first two, a slash is a part of a name or an id. The others are not listed by their whole path.
   const isPlain = ({ path }) => !/^\/(grapevine|workers|v1\/(models\/|rl\/.*engine))|other$|^\/$|known|lora_adapter|^\/sleep/.test(path);
   const routes = [...OWN_ROUTES, ...ENGINE_ROUTES].filter(isPlain);
@@ -137,6 +120,7 @@ for (const [name, [headers, limit]] of Object.entries(LIMITS)) {
     assert.equal(engines.calls.splice(0).length, 20);
     for (let i = 1; i < 100; i++) assert.equal((await call(node.url, tags, headers)).status, 429);
     for (const route of [...OWN_ROUTES, ...ENGINE_ROUTES].filter(({ access }) => ADMITTED[access].includes('tenant'))) {
+      if (route.path === '/health_generate') continue; // It is a probe, which needs no key.
       const response = await call(node.url, route, headers);
       const what = `${route.method} ${route.path} gets ${response.status}`;
       assert.deepEqual(engines.calls, [], what);
@@ -152,22 +136,21 @@ test('a caller without a key cannot use up the limit of a tenant that it names',
   const { node } = await start(t, 1, '--tenant-rate-limit', 'b=0.01');
   const route = { method: 'GET', path: '/get_model_info' };
   for (const key of [undefined, undefined, KEYS.client]) {
-    assert.equal((await call(node.url, route, { ...bearer(key), 'x-tenant': 'b' })).status, 200);
+    assert.equal((await call(node.url, route, { ...bearer(key), 'x-tenant': 'b' })).status, key ? 200 : 401);
   }
 });
 
-test('callers without a key keep an engine busy with one request for each route at most', async (t) => {
+test('callers that ask about an engine keep it busy with one request for each route at most', async (t) => {
   const { engines, node } = await start(t, 1);
-  const routes = OWN_ROUTES.filter(({ access, charge }) => ADMITTED[access].includes('nobody') && charge === 'request');
-  assert.ok(routes.length >= 3);
+  const routes = ['/get_model_info', '/get_server_info', '/health_generate'].map((path) => ({ method: 'GET', path }));
   let release;
   engines.held = new Promise((resolve) => { release = resolve; });
-  const responses = routes.flatMap((route) => Array.from({ length: 20 }, () => call(node.url, route)));
+  const responses = routes.flatMap((route) => Array.from({ length: 20 }, () => call(node.url, route, bearer(KEYS.client))));
   await until('all requests wait', async () => await sumOf(node, 'gv_exchanges{') === responses.length);
   release();
   assert.deepEqual(new Set((await Promise.all(responses)).map(({ status }) => status)), new Set([200]));
   assert.equal(engines.calls.length, routes.length);
-  await call(node.url, routes[0]);
+  await call(node.url, routes[0], bearer(KEYS.client));
   assert.equal(engines.calls.length, routes.length + 1);
 });
 
@@ -184,7 +167,7 @@ test('a tenant that a header names cannot steer an engine on any route', async (
     const body = JSON.stringify({ model, prompt: 'a', text: 'a', input: 'a', messages: [], kv_transfer_params: { remote_kv_source: 'peer:1' } });
     await (await fetch(node.url + path, { method: 'POST', headers, body })).arrayBuffer();
   };
-  const paths = ENGINE_ROUTES.filter(({ method, access }) => method === 'POST' && access !== 'change').map(({ path }) => path);
+  const paths = ENGINE_ROUTES.filter(({ method, access }) => method === 'POST' && access === 'inference').map(({ path }) => path);
   for (const path of paths) await send(path, { 'x-tenant': 'b' });
   assert.ok(bodies.length > paths.length / 2);
   assert.deepEqual(bodies.splice(0).filter((body) => body.includes('remote_kv_source')), []);

@@ -53,11 +53,11 @@ test('the cluster key is rotated through a ring that no node writes', async (t) 
     assert.doesNotMatch(node.log, /mesh.refused/);
   }
 
-  await t.test('vinectl says that nodes without an API key take no step of a rotation', () => {
+  await t.test('vinectl says that a step of a rotation needs a key', () => {
     keys('generate', `${folder}/new.keys`);
     const { status, stderr } = keys('install', `${folder}/new.keys`, '--mesh-keyring', ring, '--endpoint', one.url);
     assert.equal(status, 1);
-    assert.match(stderr, /only on nodes with an --api-key \(403\)/);
+    assert.match(stderr, /changed only with a key, such as the one in operator\.key.* \(403\)/);
   });
 
   await t.test('a ring that is damaged, outdated or of another cluster is not taken', async () => {

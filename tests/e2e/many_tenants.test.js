@@ -8,7 +8,7 @@ import { startEngine, startMember } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { chat } from './requests.js';
 import { until } from './until.js';
-import { bearer, metricsOf } from './views.js';
+import { bearer, metricsOf, sharedKey } from './views.js';
 import { expectRun, vinectlAt } from './vinectl.js';
 
 const TENANTS = 10000;
@@ -25,7 +25,7 @@ const configure = (round, limit = 1000000 + round) => replaceFile(file,
 configure(0);
 const engine = await startEngine({ after }, '--prefill-tps', '0', '--decode-ms', '5');
 const began = Date.now();
-const node = await startMember({ after }, 'many', null, '--config', file, '--worker-urls', engine.url, '--api-key', 'sesame', '--threads', '2',
+const node = await startMember({ after }, 'many', null, '--config', file, '--worker-urls', engine.url, ...sharedKey('sesame'), '--threads', '2',
   '--log-json', '--access-log', log, '--tenant-metrics-max', SERIES);
 const loadMs = Date.now() - began;
 const at = (...words) => vinectlAt(node, ...words);
@@ -87,7 +87,7 @@ test('status compares up to 1,000 keys one by one and more as a whole, and diff 
   const path = (name) => `${folder}/${name}.keys`;
   const write = (name, numbers) => replaceFile(path(name), numbers.map((i) => `team@key-${i}:${keyOf(i)}\n`).join(''));
   const range = (from, count) => Array.from({ length: count }, (_, i) => from + i);
-  const start = (name, seed) => startMember(t, name, seed, '--worker-urls', engine.url, '--api-key', 'sesame', '--tenant-api-keys-file', path(name));
+  const start = (name, seed) => startMember(t, name, seed, '--worker-urls', engine.url, ...sharedKey('sesame'), '--tenant-api-keys-file', path(name));
   write('a', range(0, 1001));
   write('b', range(0, 1001).reverse());
   const a = await start('a', null);

@@ -38,7 +38,7 @@ export const startBehindName = async (t, { options = () => [], programs = () => 
   const cluster = { home, port, hosts, nodes: {}, ring: `${home}/first.keys` };
   mkdirSync(home);
   expectRun(await vinectl(['keys', 'generate', cluster.ring]), 0);
-  cluster.configure = (name, lines) => replaceFile(`${home}/${name}.yaml`, ['api_key: [sesame]', ...lines, ''].join('\n'));
+  cluster.configure = (name, lines) => replaceFile(`${home}/${name}.yaml`, ['api_key: [sesame]', 'admin_access: clients', ...lines, ''].join('\n'));
   cluster.start = async (name, host = hosts[NODES.indexOf(name)]) => {
     const node = await startNode(t, { programs: programs(name) }, '--config', `${home}/${name}.yaml`, '--node-name', name,
       '--host', host, '--port', port, '--prometheus-host', host,

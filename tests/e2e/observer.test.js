@@ -9,7 +9,7 @@ import { makeFolder } from './files.js';
 import { ENVIRONMENT, launch, stop } from './programs.js';
 import { chat } from './requests.js';
 import { until } from './until.js';
-import { awaitMembers, awaitWorkers, sumOf } from './views.js';
+import { awaitMembers, awaitWorkers, sharedKey, sumOf } from './views.js';
 import { expectRun, vinectl, vinectlAt } from './vinectl.js';
 
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url));
@@ -43,7 +43,7 @@ for (const hasKeys of [false, true]) {
   test(`an observer follows a cluster ${hasKeys ? 'with' : 'without'} a key ring, and does not count as a node`, async (t) => {
     const keys = hasKeys ? await makeKeyRing() : [];
     const engine = await startEngine(t);
-    const flags = [...(hasKeys ? keys : ['--mesh-insecure']), '--cluster-id', 'observed', '--block-bytes', '128', '--api-key', 'sesame', '--worker-urls', engine.url];
+    const flags = [...(hasKeys ? keys : ['--mesh-insecure']), '--cluster-id', 'observed', '--block-bytes', '128', ...sharedKey('sesame'), '--worker-urls', engine.url];
     const [a, b] = await startReadyCluster(t, 2, flags);
     const ask = async (node, word) =>
       assert.equal((await chat(node, { content: word.repeat(400), headers: { authorization: 'Bearer sesame' } })).status, 200);

@@ -9,7 +9,7 @@ import { stop } from './programs.js';
 import { chat, fail } from './requests.js';
 import { listen } from './servers.js';
 import { until } from './until.js';
-import { bearer, metricsOf, overviewOf, overviewWhen } from './views.js';
+import { bearer, metricsOf, overviewOf, overviewWhen, sharedKey } from './views.js';
 import { vinectlAt } from './vinectl.js';
 
 const engine = await startEngine({ after }, '--speed', '0');
@@ -113,11 +113,11 @@ test('top stays short for 2,000 workers whose reasons name their addresses, and 
 });
 
 test('each node checks the key, and no more nodes are asked than configured', async (t) => {
-  const a = await startMember(t, 'a', null, ...workers, '--api-key', 'ours', '--tenant-api-keys', 't:tenant',
+  const a = await startMember(t, 'a', null, ...workers, ...sharedKey('ours'), '--tenant-api-keys', 't:tenant',
     '--dashboard-max-peers', '2');
-  await startMember(t, 'b', a, '--api-key', 'ours');
-  await startMember(t, 'c', a, '--api-key', 'theirs');
-  await startMember(t, 'd', a, '--api-key', 'ours');
+  await startMember(t, 'b', a, ...sharedKey('ours'));
+  await startMember(t, 'c', a, ...sharedKey('theirs'));
+  await startMember(t, 'd', a, ...sharedKey('ours'));
   const { nodes } = await overviewWhen(a, allReady(4), 'ours');
   assert.ok(nodes[1].traffic);
   assert.match(nodes[2].no_report, /does not accept this key/);
@@ -135,10 +135,10 @@ test('a key that came over TLS goes on over TLS only', async (t) => {
   execFileSync('openssl', ['req', '-x509', '-newkey', 'ed25519', '-noenc', '-subj', '/CN=node', '-addext',
     'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert], { stdio: 'ignore' });
   writeFileSync(`${folder}/api.keys`, 'ours\n');
-  const tls = ['--tls-cert-path', cert, '--tls-key-path', key, '--api-key', 'ours'];
+  const tls = ['--tls-cert-path', cert, '--tls-key-path', key, ...sharedKey('ours')];
   const a = await startMember(t, 'a', null, ...workers, ...tls, '--ca-cert-path', cert);
   const b = await startMember(t, 'b', a, ...tls);
-  await startMember(t, 'c', a, '--api-key', 'ours');
+  await startMember(t, 'c', a, ...sharedKey('ours'));
   await overviewWhen(a, allReady(3), 'ours');
   assert.match((await overviewOf(b, 'ours')).nodes[0].no_report, /--ca-cert-path/);
   const { code, json: { nodes } } = await top(a.url.replace('http', 'https'), '--cacert', cert, '--api-key-file', `${folder}/api.keys`, '-o', 'json');

@@ -11,7 +11,7 @@ import { admin, flagsFor, startProvider, stateOf } from './providers.js';
 import { chat } from './requests.js';
 import { listen } from './servers.js';
 import { until, untilAll } from './until.js';
-import { OPERATOR_KEY, awaitWorkers, bearer } from './views.js';
+import { OPERATOR_KEY, awaitWorkers, bearer, sharedKey } from './views.js';
 
 // An engine that computes nothing between stall() and resume(). `users` has the member "user" of each request.
 const startStallingEngine = async (t) => {
@@ -49,7 +49,7 @@ const startSide = async (t, front, other) => {
   const logs = makeFolder();
   const nodes = await startReadyCluster(t, 3, (name) => ['--worker-urls', engine.url, '--swap-share', '0.01',
     '--provider', `p=${other.url}`, '--provider-api', 'p=grapevine', '--provider-model', 'cloud=p:mock-model',
-    '--provider-api-key-file', `p=${makeFile('key-of-peer')}`, '--trusted-peers', 'peer', '--api-key', OPERATOR_KEY,
+    '--provider-api-key-file', `p=${makeFile('key-of-peer')}`, '--trusted-peers', 'peer', ...sharedKey(OPERATOR_KEY),
     '--tenant-api-keys', 'peer:key-of-peer', 'acme:key-of-acme', '--tenant-models', 'acme=*,cloud', 'peer=*,cloud',
     '--model-fallback', 'mock-model=cloud', '--model-fallback-wait-secs', '1', '--log-json', '--access-log', `${logs}/${name}`]);
   const cluster = Object.assign(front, { nodes, engine, lines: () => nodes.flatMap(({ name }) => jsonLinesOf(`${logs}/${name}`)) });
@@ -141,7 +141,7 @@ scenario('one is cut off: requests that wait there come home, and it is used aga
 
 test('tenant and class are taken only from a trusted peer, whose requests never leave again', async (t) => {
   const [third, log] = [await startProvider(t), makeFile('')];
-  const far = await startNodeFor(t, [await startEngine(t, '--speed', '0')], ...flagsFor(third.url), '--api-key', OPERATOR_KEY,
+  const far = await startNodeFor(t, [await startEngine(t, '--speed', '0')], ...flagsFor(third.url), ...sharedKey(OPERATOR_KEY),
     '--tenant-api-keys', 'friend:key-friend', 'other:key-other', '--trusted-peers', 'friend', '--tenant-models', 'acme=*,cloud', 'other=*,cloud',
     '--model-alias', 'theirs=cloud', '--model-fallback', 'cloud=mock-model', '--tenant-rate-limit', 'slow=0.001', '--log-json', '--access-log', log);
   for (const [owner, api, tenant] of [['friend', 'grapevine', 'acme'], ['other', 'grapevine', 'other'], ['other', 'openai', 'other']]) {

@@ -15,11 +15,11 @@ import { sendJson, startOwnEngine } from './servers.js';
 import { routes } from './tenancy.js';
 import { control } from './turns.js';
 import { until } from './until.js';
-import { OPERATOR_KEY, awaitWorkers, bearer, read, sumOf } from './views.js';
+import { OPERATOR_KEY, awaitWorkers, bearer, read, sharedKey, sumOf } from './views.js';
 
 const CHAT = '/v1/chat/completions';
 const BOTH = ['--provider-api', 'p=openai', 'p=anthropic'];
-const TENANTS = ['--api-key', OPERATOR_KEY, '--tenant-api-keys', 'acme:key-of-acme', '--tenant-api-keys', 'zeta:key-of-zeta',
+const TENANTS = [...sharedKey(OPERATOR_KEY), '--tenant-api-keys', 'acme:key-of-acme', '--tenant-api-keys', 'zeta:key-of-zeta',
   '--tenant-models', 'acme=*,cloud', 'zeta=*,cloud'];
 const ACME = { headers: bearer('key-of-acme') };
 const ask = async (node, members, path = CHAT, options = {}) => {

@@ -9,7 +9,7 @@ import { makeFolder } from './files.js';
 import { stop } from './programs.js';
 import { chat, fail } from './requests.js';
 import { until } from './until.js';
-import { bearer } from './views.js';
+import { bearer, sharedKey } from './views.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const scratch = makeFolder();
@@ -28,7 +28,7 @@ const startVerbose = async (t, name, ...flags) => {
 
 test('the metrics and log events of a cluster at work are in the pages, as they are emitted', async (t) => {
   const engine = await startEngine(t);
-  const flags = ['--worker-urls', engine.url, '--api-key', 'sesame', '--tenant-api-keys', 'blue:blue-key',
+  const flags = ['--worker-urls', engine.url, ...sharedKey('sesame'), '--tenant-api-keys', 'blue:blue-key',
     '--tenant-rate-limit', 'blue=1000', '--model-alias', 'short=mock-model', '--max-concurrent-requests', '8'];
   const a = await startVerbose(t, 'a', ...flags);
   const b = await startVerbose(t, 'b', '--seeds', a.mesh, ...flags);
@@ -85,7 +85,7 @@ test('the errors of a node are in the page, with their status and type, under bo
     ['/grapevine/v1/models', post('{"name": "a", "targets": [{"model": "absent"}]}')]];
   const engine = await startEngine(t);
   for (const version of ['0.2', '0.1']) {
-    const node = await startVerbose(t, `errors-${version}`, '--worker-urls', engine.url, '--api-key', 'sesame',
+    const node = await startVerbose(t, `errors-${version}`, '--worker-urls', engine.url, ...sharedKey('sesame'),
       '--max-payload-size', '2048', '--error-codes', version);
     await node.saw('node.ready');
     const seen = new Set();

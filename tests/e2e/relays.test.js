@@ -9,7 +9,7 @@ import { KEY } from './releases.js';
 import { TODAY, awaitServing, beginReports, expectQuiet, expectRecords, flagsOf, prepareState, programsOf, runStages,
   writeRecords } from './shared_state.js';
 import { readUntil } from './until.js';
-import { awaitMembers, read } from './views.js';
+import { SHARING, awaitMembers, read } from './views.js';
 
 const COUNT = 36;
 const AMONG_OLD = { number: 35, neighbours: [0, 2, 3, 6, 10, 17, 26, 30, 31, 34] };
@@ -24,7 +24,7 @@ const relay = async (t, releases, unreachable) => {
   const nodes = [];
   const members = () => nodes.filter(Boolean);
   const start = async (number, version, seed) => {
-    const node = await startNode(t, { programs: programsOf(version) }, ...inMesh(nameOf(number), seed), '--api-key', KEY,
+    const node = await startNode(t, { ...SHARING, programs: programsOf(version) }, ...inMesh(nameOf(number), seed), '--api-key', KEY,
       '--worker-urls', engine.url, ...flagsOf(state, version));
     nodes[number] = await awaitServing(node, version);
   };

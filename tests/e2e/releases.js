@@ -9,6 +9,7 @@ import { inMesh, startEngine, startNode } from './cluster.js';
 import { makeFile } from './files.js';
 import { run, stop } from './programs.js';
 import { until } from './until.js';
+import { SHARING } from './views.js';
 
 export const KEY = 'key-of-the-test';
 const NO_ID = '00000000-0000-4000-8000-000000000000';
@@ -30,7 +31,7 @@ export const startEndless = (base) => new Promise((resolve, reject) => {
     (response) => resolve(response.on('error', () => {}).resume())).on('error', reject).end(JSON.stringify(body));
 });
 
-const startVersion = (t, folder, ...flags) => startNode(t, { programs: folder }, '--api-key', KEY, '--load-monitor-interval', '1',
+const startVersion = (t, folder, ...flags) => startNode(t, { ...SHARING, programs: folder }, '--api-key', KEY, '--load-monitor-interval', '1',
   '--health-check-interval-secs', '0.2', ...flags);
 
 export const awaitAnswer = (node) =>

@@ -7,7 +7,7 @@ import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { run } from './programs.js';
 import { KEY } from './releases.js';
-import { awaitReady } from './views.js';
+import { SHARING, awaitReady } from './views.js';
 
 export const NODES = [0, 1, 2];
 
@@ -28,7 +28,7 @@ export const prepare = async (t, programs) => {
 
 // Unlike most nodes of tests, it takes time to drain, which is what protects the requests of its clients.
 export const launchInPlace = ({ t, folder, ports, engines }, programs, i, state, ...flags) =>
-  startNode(t, { programs, hasDefaults: true }, '--threads', '1', '--port', ports[i].http, '--mesh-port', ports[i].mesh,
+  startNode(t, { ...SHARING, programs, hasDefaults: true }, '--threads', '1', '--port', ports[i].http, '--mesh-port', ports[i].mesh,
     '--prometheus-port', ports[i].metrics, '--mesh-host', '127.0.0.1', '--node-name', `node-${i}`, '--api-key', KEY,
     '--state-dir', `${folder}/${state}/${i}`, '--mesh-keyring', `${folder}/${state}/${i}/mesh.keys`,
     '--worker-urls', ...engines.map((engine) => engine.url), ...flags);

@@ -257,7 +257,7 @@ test('names that clients choose stay text, and no prompt or session header is sh
 
 test('only operators see sessions, at either port', async (t) => {
   const keys = ['--tenant-api-keys', 'acme:key-of-tenant', '--api-key', 'key-of-client'];
-  for (const [flags, allowed] of [[[], 'key-of-client'], [['--control-plane-api-keys', 'id:Name:user:key-of-operator'], 'key-of-operator']]) {
+  for (const [flags, allowed] of [[['--admin-access', 'clients'], 'key-of-client'], [['--control-plane-api-keys', 'id:Name:user:key-of-operator'], 'key-of-operator']]) {
     const node = await startNode(t, ...keys, ...flags);
     for (const base of [node.url, node.metrics]) {
       for (const [path, status] of [['sessions', 200], ['sessions/0000abcd', 200], ['sessions/x', 400], ['report', 200]]) {

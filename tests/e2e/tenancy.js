@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { startReadyCluster } from './cluster.js';
 import { jsonLinesOf, makeFolder } from './files.js';
 import { until } from './until.js';
+import { sharedKey } from './views.js';
 
 let count = 0;
 
@@ -12,7 +13,7 @@ export const fast = ['--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms
 
 // Any name in the header `x-tenant` is a tenant, so that each case can have a fresh limit. `a` and `b` have keys.
 const flagsWith = (log) => ['--log-json', '--access-log', log, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
-  '--tenant-api-keys', 'a:key-a', 'b:key-b', '--api-key', 'key-all'];
+  '--tenant-api-keys', 'a:key-a', 'b:key-b', ...sharedKey('key-all')];
 
 const addMethods = (node, log) => {
   // A body that is a FormData or a string is sent as it is. Without one, the method is GET.

@@ -7,13 +7,13 @@ import { folder } from './files.js';
 import { stop } from './programs.js';
 import { chat } from './requests.js';
 import { until } from './until.js';
-import { awaitMembers, bearer } from './views.js';
+import { awaitMembers, bearer, sharedKey } from './views.js';
 import { expectRun, vinectlAt } from './vinectl.js';
 
 const SERIES = 12;
 const wholeFile = { after };
 const engine = await startEngine(wholeFile, '--prefill-tps', '0', '--decode-ms', '0');
-const flagsOf = (name) => ['--worker-urls', engine.url, '--api-key', 'sesame', '--log-json', '--access-log', `${folder}/${name}.log`,
+const flagsOf = (name) => ['--worker-urls', engine.url, ...sharedKey('sesame'), '--log-json', '--access-log', `${folder}/${name}.log`,
   '--tenant-api-keys', 'acme@old:sk-old', '--tenant-api-keys', 'acme@new:sk-new', '--tenant-api-keys', 'beta@ci:sk-beta',
   '--trust-tenant-header', '--tenant-token-limit', 'poor=100', 'beta=900000', '--tenant-metrics-max', SERIES];
 const [a, b, c] = await startReadyCluster(wholeFile, 3, flagsOf);

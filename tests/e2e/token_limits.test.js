@@ -11,7 +11,7 @@ import { BIN, MESH, needsReleases, releaseOf, startEngine, startNode, startReady
 import { folder } from './files.js';
 import { listen } from './servers.js';
 import { until, untilAll } from './until.js';
-import { metricsOf } from './views.js';
+import { metricsOf, sharedKey } from './views.js';
 
 const policy = (tokens) => `default_policy: {tokens_per_minute: 10000, requests_per_minute: 1000}
 tenants:
@@ -32,7 +32,7 @@ writeFileSync(file, policy(50000));
 const engine = await startEngine({ after }, '--prefill-tps', '0');
 const common = ['--worker-urls', engine.url, '--tenant-api-keys', 'acme:sk-acme', '--tenant-rate-limit', 'acme=90'];
 const flags = [...common, '--trust-tenant-header', '--tenant-header-name', 'x-tenant', '--tenant-rate-limit-enabled',
-  '--tenant-rate-limit-config', file, '--tenant-token-limit', 'green:mock-*=7000', '--api-key', 'sk-all',
+  '--tenant-rate-limit-config', file, '--tenant-token-limit', 'green:mock-*=7000', ...sharedKey('sk-all'),
   '--model-alias', 'nickname=mock-model', '--model-fallback', 'absent=mock-model'];
 const nodes = await startReadyCluster({ after }, 3, flags);
 const [first] = nodes;

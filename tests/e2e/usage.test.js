@@ -8,6 +8,7 @@ import { startEngine, startReadyNode } from './cluster.js';
 import { jsonLinesOf, makeFolder } from './files.js';
 import { answerProbe, listen } from './servers.js';
 import { until } from './until.js';
+import { sharedKey } from './views.js';
 
 const model = 'mock-model';
 const text = 'Tell me a story about a vine. '.repeat(40);
@@ -15,7 +16,7 @@ const messages = [{ role: 'user', content: text }];
 const chat = '/v1/chat/completions';
 const fast = ['--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms', '0'];
 const key = 'key-of-a-tenant';
-const tenant = ['--tenant-api-keys', `acme:${key}`, '--api-key', 'key-of-nobody'];
+const tenant = ['--tenant-api-keys', `acme:${key}`, ...sharedKey('key-of-nobody')];
 
 // `send` returns the response, and `line` waits for the access line of the last one.
 const route = async (t, ...flags) => {

@@ -6,6 +6,10 @@ import { readUntil, until, untilAll } from './until.js';
 
 // A node that has keys of tenants must be given this one, too.
 export const OPERATOR_KEY = 'operator';
+// The flags for one key with which a test both sends requests and uses the admin API, as SMG's users do.
+export const sharedKey = (key) => ['--api-key', key, '--admin-access', 'clients'];
+// The same as settings of a node of any release: those up to 0.7.0 do so anyway, and would refuse the flag.
+export const SHARING = { env: { GRAPEVINE_ADMIN_ACCESS: 'clients' } };
 export const PARKED = 'gv_queue_holds_total{class="default",reason="worker"}';
 
 export const bearer = (key) => (key ? { authorization: `Bearer ${key}` } : {});
@@ -19,7 +23,7 @@ export const overviewOf = (node, key) => read(node, 'overview', key);
 // The first overview of which `condition` holds.
 export const overviewWhen = (node, condition, key) => readUntil(() => overviewOf(node, key), condition, 90);
 
-export const metricsOf = async (node) => (await fetch(`${node.metrics}/metrics`)).text();
+export const metricsOf = async (node) => (await fetch(`${node.metrics}/metrics`, { headers: bearer(node.key ?? OPERATOR_KEY) })).text();
 
 // The sum of the series whose line begins with `start`.
 export const sumOf = async (node, start) => (await metricsOf(node)).split('\n')

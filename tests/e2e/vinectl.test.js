@@ -11,6 +11,7 @@ import { NAME, NODES, startBehindName, startDnsmasq, startHaproxy } from './name
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
 import { until } from './until.js';
+import { sharedKey } from './views.js';
 import { expectRun, vinectl } from './vinectl.js';
 
 const TIMES = 20;
@@ -257,7 +258,7 @@ describe('vinectl', { concurrency: true }, () => {
     expectRun(await cluster.at('a', 'status'), 4, /vinectl nodes forget c/);
     await once(heir.close(), 'close');
     assert.deepEqual(keys, [undefined], 'another program at its address gets no key');
-    const alone = await startNode(t, '--host', cluster.hosts[2], '--port', cluster.port, '--node-name', 'c', '--api-key', 'sesame');
+    const alone = await startNode(t, '--host', cluster.hosts[2], '--port', cluster.port, '--node-name', 'c', ...sharedKey('sesame'));
     expectRun(await cluster.at('a', 'status'), 4, /another node named c/); // a node there gets it, and answers
     await stop(alone);
     expectRun(await cluster.byName('status'), 4, /vinectl nodes forget c/);

@@ -25,6 +25,7 @@ static void assert_key_of_abort(bool is_added, bool has_operators, const char *k
     gv_rig_init(&rig);
     rig.config.abort_requests = 1;
     rig.config.worker_admin_api_key = admin_key;
+    rig.config.admin_access_mode = has_operators ? GV_ADMIN_ACCESS_LOCAL : GV_ADMIN_ACCESS_CLIENTS;
     rig.config.control_keys =
         (struct gv_config_list){.items = operator_keys, .count = has_operators ? 1 : 0};
     struct gv_fake *engine = gv_fake_start(never_answer_but_aborts);
@@ -52,7 +53,7 @@ static void a_worker_of_the_configuration_gets_the_admin_key(void)
     assert_key_of_abort(false, false, "admin");
 }
 
-/* Without keys of operators, any client can add a server of its own as a worker. */
+/* With --admin-access clients, any client can add a server of its own as a worker. */
 static void a_worker_that_anybody_may_have_added_never_gets_the_admin_key(void)
 {
     assert_key_of_abort(true, false, "usual");

@@ -418,10 +418,10 @@ static void the_lists_of_ollama_have_the_models_of_all_hosts(void)
     for (int i = 0; i < NODE_COUNT; i++) {
         struct gv_reply reply = ask(CLIENT, "/api/tags", NULL);
         GV_ASSERT_REPLY(reply, 200, "{\"name\":\"a:latest\",\"size\":7}");
-        CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"name\""), 4);
+        CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"name\""), 3);
     }
     GV_ASSERT_REPLY(ask(CLIENT, "/api/ps", NULL), 200, TAGS("c:1"));
-    /* The first host would add its model if it got the tenant's key. */
+    /* The first host would add its model if it got the tenant's key, or above the client's. */
     GV_ASSERT_REPLY(ask(TENANT, "/api/ps", NULL), 200, "[{\"name\":\"c:1\"}]");
     GV_ASSERT_REPLY(ask(TENANT, "/api/tags", NULL), 200, "[{\"name\":\"c:1\"}]");
     CU_ASSERT_EQUAL(ask(NULL, "/api/tags", NULL).status, 401);

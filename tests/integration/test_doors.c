@@ -58,7 +58,8 @@ static void expect_reach(const char *who, const char *method, const char *path)
         {"tenants", "-ww-"}, {"clients", "--w-"}, {"operators", "---a"}, {"nobody", "----"}};
     char reach[] = {reach_of(NO_KEY, method, path), reach_of(TENANT, method, path),
                     reach_of(CLIENT, method, path), reach_of(OPERATOR, method, path), '\0'};
-    bool is_right = strcmp(who, "router") == 0 && reach[2] == 'r' && strpbrk(reach, "wa") == NULL;
+    bool is_right =
+        strcmp(who, "router") == 0 && strchr(reach, 'r') != NULL && strpbrk(reach, "wa") == NULL;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         is_right = is_right || (strcmp(who, rows[i].who) == 0 && strcmp(reach, rows[i].reach) == 0);
     }

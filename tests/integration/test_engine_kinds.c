@@ -327,15 +327,14 @@ static void engine_that_wants_an_unknown_key_is_refused_beside_one_that_lists_it
     gv_rig_stop(&rig);
 }
 
-/* A worker without a key of its own gets the client's, which is the router's --api-key. */
-static void engine_that_takes_the_key_of_the_clients_is_ready(void)
+/* The node passes on no key that it checks, so its health checks use none either. */
+static void engine_that_takes_only_a_key_of_the_clients_is_refused(void)
 {
     static char key[] = "secret";
     struct gv_worker worker;
     play(guarded, "secret", "");
-    start(key, GV_WORKER_READY, &worker);
-    CU_ASSERT_STRING_EQUAL(first_model, "m");
-    CU_ASSERT_EQUAL(worker.capacity_tokens, 70);
+    start(key, GV_WORKER_REFUSED, &worker);
+    GV_ASSERT_CONTAINS(worker.reason, "gets none of a client: set --worker-api-key");
     gv_rig_stop(&rig);
 }
 
@@ -423,7 +422,7 @@ GV_SUITE("integration/engine_kinds",
          GV_CASE(models_beyond_the_limit_are_counted_in_the_log),
          GV_CASE(engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag),
          GV_CASE(engine_that_wants_an_unknown_key_is_refused_beside_one_that_lists_its_models),
-         GV_CASE(engine_that_takes_the_key_of_the_clients_is_ready),
+         GV_CASE(engine_that_takes_only_a_key_of_the_clients_is_refused),
          GV_CASE(engine_with_an_unknown_key_is_ready_if_its_model_is_given),
          GV_CASE(engine_that_wants_an_unknown_key_is_refused_when_another_lists_its_models_later),
          GV_CASE(engines_that_all_list_their_models_and_want_a_key_are_ready))

@@ -29,13 +29,25 @@ static void start_dns(const struct gv_lan *lan, struct gv_process *dns, const ch
     CU_ASSERT_TRUE_FATAL(gv_process_await(dns, "started", NULL, 0));
 }
 
-/* Start vinectl on the switch, with node-a as its endpoint. */
+static unsigned case_count;
+
+/* The state directory of a host. The text is valid until the next call. */
+static const char *state_of(size_t host, const char *file)
+{
+    static char path[600];
+    (void)snprintf(path, sizeof path, "%s/state-%u-%zu%s", gv_test_folder(), case_count, host,
+                   file);
+    return path;
+}
+
+/* Start vinectl on the switch, with node-a as its endpoint and a copy of that node's key. */
 static void start_vinectl(const struct gv_lan *lan, struct gv_process *process,
                           const char *const *words)
 {
-    const char *argv[3 + WORDS_MAX + 1] = {"vinectl", "--endpoint", "10.77.0.1"};
+    const char *argv[5 + WORDS_MAX + 1] = {"vinectl", "--endpoint", "10.77.0.1", "--api-key-file",
+                                           state_of(0, "/operator.key")};
     for (size_t i = 0; i < WORDS_MAX && words[i] != NULL; i++) {
-        argv[3 + i] = words[i];
+        argv[5 + i] = words[i];
     }
     start_at(lan, GV_LAN_SWITCH, process, argv);
 }
@@ -118,7 +130,8 @@ static void in_a_partition_each_node_is_asked_or_named(void)
     struct gv_hosts hosts;
     gv_hosts_open(&hosts, 3);
     for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1", NULL));
+        CU_ASSERT_TRUE_FATAL(
+            gv_hosts_start(&hosts, i, "10.77.0.1", ARGS("--state-dir", state_of(i, ""))));
     }
     expect(&hosts.lan, ARGS("wait", "--for", "ready", "--nodes", "3"), 0, "healthy");
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
@@ -141,7 +154,8 @@ static void start_as_documented(struct gv_hosts *hosts, size_t host, const char 
 {
     start_at(&hosts->lan, host, &hosts->nodes[host].process,
              ARGS("grapevine", "--worker-urls", WORKER, "--mesh-host", "0.0.0.0", "--mesh-keyring",
-                  hosts->keyring, "--seeds", seed, "--node-name", name, "--threads", "1"));
+                  hosts->keyring, "--seeds", seed, "--node-name", name, "--threads", "1",
+                  "--state-dir", state_of(host, "")));
 }
 
 static void a_host_without_a_default_route_advertises_its_address(void)
@@ -149,6 +163,7 @@ static void a_host_without_a_default_route_advertises_its_address(void)
     struct gv_hosts hosts;
     struct gv_process helper;
     struct gv_process dns;
+    case_count += 1;
     gv_hosts_open(&hosts, 2);
     start_as_documented(&hosts, 0, "one-address", "router.internal:39527"); /* no such name yet */
     CU_ASSERT_TRUE_FATAL(gv_process_await(&hosts.nodes[0].process, "node.listening", NULL, 0));

@@ -373,7 +373,7 @@ static void the_list_of_models_refuses_a_wrong_key_in_either_header(void)
     } keys[] = {
         {"Authorization: Bearer wrong\r\n", 401},  {"x-api-key: wrong\r\n", 401},
         {"Authorization: Bearer sesame\r\n", 200}, {"x-api-key: sesame\r\n", 200},
-        {"Authorization: Bearer sk-ann\r\n", 200}, {NULL, 200},
+        {"Authorization: Bearer sk-ann\r\n", 200}, {NULL, 401},
     };
     struct gv_world_node *node = gv_world_start_with(&world, 1, sglang, flags);
     for (size_t i = 0; i < 2 * (sizeof keys / sizeof keys[0]); i++) {

@@ -327,12 +327,12 @@ static void probes_local_paths_and_api_keys(void)
     reply = gv_talk_ask(rig.port, "GET", "/readiness", NULL, NULL);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "healthy_workers"), 1);
-    reply = gv_talk_ask(rig.port, "GET", "/v1/models", NULL, NULL);
+    reply = gv_talk_ask(rig.port, "GET", "/v1/models", gv_talk_bearer("sesame"), NULL);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_STRING_EQUAL(reply.body, "{\"object\":\"list\"}");
-    CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/no/such"), 401);
-    CU_ASSERT_EQUAL(
-        gv_talk_status(rig.port, "GET", "/no/such", "Authorization: Bearer sesam\r\n", NULL), 401);
+    CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/v1/models"), 401);
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "GET", "/v1/models", gv_talk_bearer("sesam"), NULL),
+                    401);
     CU_ASSERT_EQUAL(
         gv_talk_status(rig.port, "GET", "/no/such", "Authorization: Bearer sesame\r\n", NULL), 404);
     gv_rig_stop(&rig);

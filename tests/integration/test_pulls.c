@@ -182,8 +182,9 @@ static void a_tenant_never_names_the_source_but_another_router_may(void)
     for (int is_on = 0; is_on < 2; is_on++) {
         add_engines(2, ARGS(PEERS));
         headers = JSON "Authorization: Bearer sk-acme\r\n";
-        gv_world_add_ready_node(&world, ARGS("--kv-pulls", is_on ? "6000" : "off", "--api-key",
-                                             "sk-operator", "--tenant-api-keys", "acme:sk-acme"));
+        gv_world_add_ready_node(&world, ARGS("--kv-pulls", is_on ? "6000" : "off", "--admin-access",
+                                             "clients", "--api-key", "sk-operator",
+                                             "--tenant-api-keys", "acme:sk-acme"));
         set_port(&world.workers[1], PEER_PORT + 1);
         for (size_t i = 0; i < API_COUNT; i++) {
             struct move moved = move(&apis[i], forged);

@@ -39,8 +39,9 @@ static struct gv_world_node *start_paused(const char *config)
 {
     struct gv_fake *engine = add_engine(MODELS("a", "vllm"));
     gv_engine_serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
-    struct gv_world_node *node = ROUTER(OFTEN, "--threads", "3", "--api-key", "all", "--config",
-                                        gv_test_file("node.yaml", config));
+    struct gv_world_node *node =
+        ROUTER(OFTEN, "--threads", "3", "--api-key", "all", "--admin-access", "clients", "--config",
+               gv_test_file("node.yaml", config));
     GV_AWAIT(gv_world_node_is_ready(node));
     gv_engine_serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":true}");
     GV_AWAIT(admin_says(node, "/grapevine/v1/explain", chat_body("a", 9), "\"waits\":true"));

@@ -122,9 +122,12 @@ void gv_deployment_await_whole(struct gv_deployment *cluster, int count)
 
 int gv_deployment_vinectl(struct gv_deployment *cluster, const char *const *arguments)
 {
-    const char *argv[ARGUMENTS_MAX] = {"vinectl", "--endpoint", GV_DEPLOYMENT_NAME};
+    char key[300]; /* The operator's machine has a copy of the first node's. */
+    (void)snprintf(key, sizeof key, "%s/0/operator.key", cluster->folder);
+    const char *argv[ARGUMENTS_MAX] = {"vinectl", "--endpoint", GV_DEPLOYMENT_NAME,
+                                       "--api-key-file", key};
     for (size_t i = 0; arguments[i] != NULL; i++) {
-        argv[3 + i] = arguments[i];
+        argv[5 + i] = arguments[i];
     }
     gv_lan_enter(&cluster->lan, GV_LAN_SWITCH);
     int code = gv_process_run(&cluster->vinectl, "vinectl", argv);

@@ -155,6 +155,11 @@ bool gv_world_launch(struct gv_world_node *node, const char *const *common,
         !gv_process_await(&node->process, "node.listening", line, sizeof line)) {
         return false;
     }
+    char key_path[sizeof line];
+    snprintf(key_path, sizeof key_path, "%s.state/" GV_OPERATOR_KEY_FILE, node->process.log);
+    if (!gv_operator_key_read(key_path, node->key)) {
+        node->key[0] = '\0';
+    }
     node->port = gv_line_value(line, "http", address, sizeof address) ? port_of(address) : 0;
     node->mesh_port = gv_line_value(line, "mesh", address, sizeof address) ? port_of(address) : 0;
     node->metrics_port =
@@ -550,9 +555,22 @@ struct gv_world_node *gv_world_add_node_for_fakes(struct gv_world *world, size_t
     return gv_world_add_node(world, arguments.list);
 }
 
+static const char *find_metric(const struct gv_world_node *node, const char *text)
+{
+    const char *key = node->key[0] != '\0' ? gv_talk_bearer(node->key) : NULL;
+    struct gv_reply reply = gv_talk_ask(node->metrics_port, "GET", "/metrics", key, NULL);
+    return reply.status == 200 ? strstr(reply.body, text) : NULL;
+}
+
 bool gv_world_has_metric(const struct gv_world_node *node, const char *text)
 {
-    return gv_talk_says(node->metrics_port, "/metrics", text);
+    return find_metric(node, text) != NULL;
+}
+
+double gv_world_metric(const struct gv_world_node *node, const char *mark)
+{
+    const char *found = find_metric(node, mark);
+    return found != NULL ? strtod(found + strlen(mark), NULL) : -1;
 }
 
 void gv_world_control(const struct gv_world_worker *worker, const char *path, const char *json)

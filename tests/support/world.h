@@ -5,6 +5,7 @@
 #ifndef GV_TESTS_SUPPORT_WORLD_H
 #define GV_TESTS_SUPPORT_WORLD_H
 
+#include "grapevine/crypto/operator_key.h"
 #include "support/process.h"
 #include "support/talk.h"
 
@@ -28,6 +29,7 @@ struct gv_world_node {
     uint16_t mesh_port; /* 0: no mesh */
     uint16_t metrics_port;
     char name[16];
+    char key[GV_OWN_KEY_BYTES]; /* its own operator key at the start; "": it has none */
 };
 
 struct gv_world {
@@ -187,6 +189,9 @@ struct gv_world_node *gv_world_add_node_for_fakes(struct gv_world *world, size_t
 
 /** Do the metrics of the node contain `text`? */
 bool gv_world_has_metric(const struct gv_world_node *node, const char *text);
+
+/** The number behind `mark` in the node's metrics; -1: there is none. */
+double gv_world_metric(const struct gv_world_node *node, const char *mark);
 
 /** POST `json` to `path` of an engine, which must answer 200. */
 void gv_world_control(const struct gv_world_worker *worker, const char *path, const char *json);

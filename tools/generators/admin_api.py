@@ -70,29 +70,30 @@ KEY: Json = {"key": []}
 UNAUTHORIZED = Refusal(401, "invalid_api_key", "The key is missing or wrong.")
 ACCESS = {
     "NOTHING": Access("none", "No key is read.", [], ()),
-    "NO_WRONG": Access(
-        "optional", "No key is needed. Where clients need keys, a wrong one is refused.", [{}, KEY], (UNAUTHORIZED,)
+    "ANY_KEY": Access(
+        "any",
+        "Where inference needs a key, that of a client, a tenant or an operator. Otherwise none.",
+        [{}, KEY],
+        (UNAUTHORIZED,),
     ),
     "METRICS": Access(
         "metrics",
-        "An `--api-key` or an operator's key, never a tenant's. The data port asks for it if clients need keys, the "
-        "admin port only with `--prometheus-require-key`.",
+        "As for reading. While no API key is configured, anybody may, unless `--prometheus-require-key` is set.",
         [{}, KEY],
-        (UNAUTHORIZED, Refusal(403, "forbidden", "The key is a tenant's.")),
+        (UNAUTHORIZED,),
     ),
     "READ": Access(
         "read",
-        "With `--control-plane-api-keys`, one of these keys, in any role. Otherwise an `--api-key`, never a tenant's "
-        "key. A node without any keys asks for none.",
+        "An operator's key, in any role. While no API key is configured, a program on loopback needs none. "
+        "`--admin-access` changes who else may call it, but never admits a tenant, or a web page without a key.",
         [KEY],
         (UNAUTHORIZED,),
     ),
     "CHANGE": Access(
         "change",
-        "As for reading, but an operator needs the role `admin`. A node without keys refuses web pages of other sites, "
-        "unless `--cors-allowed-origins` lists them. Each call is logged as `admin.audit`.",
+        "As for reading, but an operator needs the role `admin`. Each call is logged as `admin.audit`.",
         [KEY],
-        (UNAUTHORIZED, Refusal(403, "forbidden", "The key may only read, or a page of another site sent the request.")),
+        (UNAUTHORIZED, Refusal(403, "forbidden", "The key may only read.")),
     ),
 }
 

@@ -10,7 +10,7 @@ from generators.c_source import STRING, Source, refuse, source, sources
 from generators.page import Tree, heading
 
 TEXT = "tools/generators/headers.txt"
-LAYERS = re.compile(r"(src|include/grapevine)/(admin|api|engines|http|proxy|upstream)/")
+LAYERS = re.compile(r"(src|include/grapevine)/(admin|api|crypto|engines|http|proxy|upstream)/")
 NAME = r"[A-Za-z][\w-]*"
 LITERAL = rf'(?:(?:GV_SLICE|gv_slice_text)\()?"({NAME})"'
 # Where a string can only be the name of a header.
@@ -27,7 +27,7 @@ USES = [
 # In a file that handles headers, a string such as "thread-id" is taken for one, unless it is listed here.
 HYPHENATED = r'"([A-Za-z]\w*(?:-\w*)+)"'
 NOT_HEADERS = {
-    *"100-continue ai-sdk event-stream grapevine-peer no-cache openai-chat req- vllm-mooncake x-gzip".split(),
+    *"100-continue ai-sdk event-stream grapevine-peer no-cache openai-chat req- same-origin vllm-mooncake x-gzip".split(),
     "x-anthropic-billing-header",  # a line of a prompt
 }
 DECISIONS = "src/proxy/relay/decision_headers.c"

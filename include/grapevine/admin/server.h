@@ -19,8 +19,7 @@
  *     GET  /grapevine/v1/config, POST /grapevine/v1/reload, PUT DELETE /grapevine/v1/drained/{id}
  *
  * A third port (--health-check-port) answers the three probes and nothing else, always in plain
- * HTTP. When API keys are configured, /workers, /flush_cache, /get_loads and /grapevine need one;
- * the other paths are open, but refuse a wrong key (src/admin/auth.h).
+ * HTTP. The table in src/admin/routes.c says who may call each path.
  *
  * Opened on the service loop's thread or before it runs. Everything else is called on that thread,
  * except gv_admin_call().
@@ -28,6 +27,7 @@
 #ifndef GV_ADMIN_SERVER_H
 #define GV_ADMIN_SERVER_H
 
+#include "grapevine/admin/own_keys.h"
 #include "grapevine/admin/reload.h"
 #include "grapevine/engines/probe.h"
 #include "grapevine/mesh/mesh.h"
@@ -57,6 +57,7 @@ struct gv_admin_parts {
     const struct gv_proxy_shared *shared;
     const struct gv_discovery *discovery; /* may be NULL */
     struct gv_mesh *mesh;
+    struct gv_own_keys *own_keys;        /* may be NULL */
     struct gv_probe *probe;              /* woken when a worker is added; may be NULL */
     struct gv_proxy *const *proxies;     /* shared->loop_count of them, for metrics */
     const char *http_url;                /* of the data port, as others reach it */

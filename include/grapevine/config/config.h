@@ -53,6 +53,22 @@ struct gv_tenant_terms;
 #define GV_CONFIG_AS_LEVEL(member)    enum gv_log_level member;
 #define GV_CONFIG_AS_KEY_FILE(member) /* it fills the member of another option */
 
+/* The values of --admin-access. */
+enum gv_admin_access {
+    GV_ADMIN_ACCESS_LOCAL = 0,
+    GV_ADMIN_ACCESS_OPERATORS,
+    GV_ADMIN_ACCESS_CLIENTS
+};
+
+/* The options whose key files a node watches; see key_renewal.h. */
+#define GV_WATCHED_OPTION_COUNT 5
+
+/* Where the keys of such an option are from. Both lists are owned. */
+struct gv_key_sources {
+    struct gv_config_list files; /* regular files, which can be read again */
+    struct gv_config_list given; /* the keys from all other places; empty without `files` */
+};
+
 struct gv_config {
 #define OPTION(flag, type, group, member, ...) GV_CONFIG_AS_##type(member)
 #include "grapevine/config/options/all.def"
@@ -69,6 +85,10 @@ struct gv_config {
     size_t allowlist_count;
     uint32_t error_code_set; /* `error_codes` as an enum gv_problem_codes */
     uint32_t header_policy_strict;
+    enum gv_admin_access admin_access_mode;
+    /* Keys of clients, tenants or operators are configured. It stays true if all are revoked. */
+    bool has_api_keys;
+    struct gv_key_sources key_sources[GV_WATCHED_OPTION_COUNT];
     uint32_t admission_off;
     bool rank_routing_off;
     uint32_t hold_tool_calls_off;
@@ -108,7 +128,7 @@ bool gv_config_has_pd_protocol(const struct gv_config *config, const char *proto
 const char *gv_config_worker_admin_key(const struct gv_config *config, bool is_added);
 
 /** The key for workers that were registered without one: --worker-api-key, or else the --api-key if
- * there is exactly one, which clients show to such workers anyway. "": none. Borrowed. */
+ * there is exactly one, as in SMG. "": none. Borrowed. */
 const char *gv_config_worker_key(const struct gv_config *config);
 
 /** Are workers looked for in Kubernetes? */

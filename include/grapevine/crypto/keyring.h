@@ -44,7 +44,9 @@ enum gv_key_purpose {
     GV_KEY_TRANSFER,        /* encrypts a new key for installation; context: the id of that key */
     GV_KEY_SESSION,         /* sessions between nodes (session.h) */
     GV_KEY_PACKET,          /* datagrams (packet.h); context: the boot id of the sender */
-    GV_KEY_DIGEST           /* digests by which the API keys of nodes are compared (token.h) */
+    GV_KEY_DIGEST,          /* digests by which the API keys of nodes are compared (token.h) */
+    GV_KEY_OPERATOR,        /* the operator key that nodes make; context: the cluster's id */
+    GV_KEY_QUERY            /* signs a query to another node; context: the hash of the query */
 };
 
 /** Why a key file was rejected, for the message to the operator. */

@@ -1,9 +1,10 @@
 /*
  * cors.h - the response headers for cross-origin requests of browsers (CORS, Fetch standard).
  *
- * When no origin is configured, every origin is allowed, as in the SMG router. This is safe because
- * clients authenticate by API keys and not by cookies, so that a foreign page cannot act for its
- * visitor. Otherwise only the configured origins are allowed. Pure.
+ * When no origin is configured, every origin is allowed, as in the SMG router. Clients
+ * authenticate by API keys and not by cookies, so a foreign page cannot act for its visitor. The
+ * admin API may trust a caller for its address, so its responses get no such headers then.
+ * Otherwise only the configured origins are allowed. Pure.
  */
 #ifndef GV_HTTP_CORS_H
 #define GV_HTTP_CORS_H

@@ -73,7 +73,7 @@
       "Send `Authorization: Bearer KEY` or `x-api-key: KEY`. Check that all nodes have the key.")  \
     X(FORBIDDEN, 403, "permission_error", "forbidden", "this key may not do that",                 \
       "The key's role does not allow the request, a tenant asks for a path that is not open to "   \
-      "tenants, or a web page of another origin tries to change a node without keys.",             \
+      "tenants, or the signature of another node's query is not valid.",                           \
       "Use an operator's key, or open the path with --open-tenant-paths. The message says which "  \
       "applies.")                                                                                  \
     X(CLOSED_PATH, 403, "permission_error", "closed_path",                                         \

@@ -29,6 +29,10 @@ void gv_mesh_keys_list(struct gv_mesh *mesh, struct gv_mesh_keys *keys);
  */
 bool gv_mesh_keys_digest_secret(struct gv_mesh *mesh, uint8_t secret[GV_KEY_BYTES]);
 
+/** As gv_keyring_derive(), from this node's ring. false: it lacks the key `id`. */
+bool gv_mesh_keys_derive(struct gv_mesh *mesh, struct gv_key_id id, enum gv_key_purpose purpose,
+                         struct gv_slice context, uint8_t key[GV_KEY_BYTES]);
+
 /**
  * Add a key that gv_keyring_seal_key() sealed: this node accepts it from now on, but does not send
  * with it. A key that is in the ring already is no error. Errors: those of gv_keyring_open_key();

@@ -135,4 +135,7 @@ void gv_stream_reset(struct gv_stream *stream);
 /** The peer's address. */
 struct gv_addr gv_stream_peer(const struct gv_stream *stream);
 
+/** The address of this end. Unset if the stream is closed. */
+struct gv_addr gv_stream_local(const struct gv_stream *stream);
+
 #endif

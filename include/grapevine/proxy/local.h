@@ -31,12 +31,10 @@
 /* The call owns all its texts. They are NUL-terminated and never NULL. */
 struct gv_local_call {
     enum gv_method method;
-    char *path;         /* without query, as sent (not percent-decoded) */
-    char *query;        /* after '?'; "" without */
-    char *key;          /* see gv_principal_key(); "" without. Never logged. */
-    char *content_type; /* value of the header; "" without, as the next two */
-    char *origin;
-    char *host;
+    char *path;           /* without query, as sent (not percent-decoded) */
+    char *query;          /* after '?'; "" without */
+    char *key;            /* see gv_principal_key(); "" without. Never logged. */
+    char *content_type;   /* value of the header; "" without */
     char *tenant;         /* by the key or a trusted header; "" without */
     char *request_id;     /* the client's or a new one; the proxy adds it to the response */
     struct gv_slice body; /* owned; empty without */

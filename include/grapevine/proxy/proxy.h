@@ -55,6 +55,8 @@ struct gv_proxy_events {
     bool (*has_route)(const char *path);
     /** Who may call such a path, and what is it charged? NULL: as for inference, and nothing. */
     struct gv_route_rule (*rule_of)(enum gv_method method, const char *path);
+    /** The role of a key that begins with GV_OWN_KEY_PREFIX. NULL: all such keys are unknown. */
+    enum gv_role (*own_role)(void *owner, const struct gv_head *head, struct gv_slice key);
     /** Does the answer to such a request depend on its body? Others are not stored. NULL: always.
      */
     bool (*takes_body)(enum gv_method method, const char *path);

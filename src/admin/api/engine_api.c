@@ -48,7 +48,7 @@ static void log_failure(const struct gv_fan_out_reply *reply)
            GV_STR("why", what));
 }
 
-/* Respond with the worker's reply, without its secrets: these paths need no key. */
+/* Respond with the worker's reply, without its secrets: clients may call these paths. */
 static void forward_reply(struct gv_fan_out_reply *reply, struct gv_response *response)
 {
     if (reply->cause != GV_CAUSE_NONE) {

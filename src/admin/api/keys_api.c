@@ -3,7 +3,7 @@
  * rotation.
  *
  * A new key arrives sealed under one that this node has; keys are never sent out. A change needs an
- * API key even on a node where nothing else does.
+ * API key even where nothing else does.
  */
 #include "admin/admin_internal.h"
 #include "admin/json_input.h"
@@ -36,13 +36,14 @@ void gv_keys_api_list(const struct gv_admin_parts *parts, const struct gv_admin_
 }
 
 /* Copy the text `name` of the body; false when the response is a problem. */
-static bool read_member(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
-                        const char *name, char *value, size_t size, struct gv_response *response)
+static bool read_member(const struct gv_admin_request *request, const char *name, char *value,
+                        size_t size, struct gv_response *response)
 {
-    const struct gv_config *config = parts->shared->config;
-    if (config->api_keys.count == 0 && config->control_keys.count == 0) {
-        gv_response_problem(response, GV_PROBLEM_FORBIDDEN,
-                            "keys are changed only on nodes with an --api-key");
+    if (gv_principal_is_stranger(&request->principal)) {
+        gv_response_problem(
+            response, GV_PROBLEM_FORBIDDEN,
+            "the key ring is changed only with a key, such as the one in " GV_OPERATOR_KEY_FILE
+            " in the node's state directory");
         return false;
     }
     json_t *body = gv_request_json(request, response);
@@ -91,7 +92,7 @@ void gv_keys_api_install(const struct gv_admin_parts *parts, const struct gv_adm
 {
     char sealed[GV_KEY_SEALED_TEXT];
     struct gv_key_id id;
-    if (read_member(parts, request, "sealed", sealed, sizeof sealed, response)) {
+    if (read_member(request, "sealed", sealed, sizeof sealed, response)) {
         enum gv_err err = gv_mesh_keys_install(parts->mesh, gv_slice_text(sealed), &id);
         if (err == GV_ENOTFOUND) {
             gv_response_problem(response, GV_PROBLEM_KEY_STEP,
@@ -116,7 +117,7 @@ static void change(const struct gv_admin_parts *parts, const struct gv_admin_req
 {
     char text[GV_KEY_ID_TEXT_BYTES];
     struct gv_key_id id;
-    if (!read_member(parts, request, "id", text, sizeof text, response)) {
+    if (!read_member(request, "id", text, sizeof text, response)) {
         return;
     }
     if (gv_key_id_parse(gv_slice_text(text), &id) != GV_OK) {
@@ -124,6 +125,7 @@ static void change(const struct gv_admin_parts *parts, const struct gv_admin_req
         return;
     }
     respond(response, how(parts->mesh, id), id, done);
+    gv_own_keys_follow_ring(parts->own_keys);
 }
 
 void gv_keys_api_use(const struct gv_admin_parts *parts, const struct gv_admin_request *request,

@@ -72,7 +72,7 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
     json_decref(models);
 }
 
-/* As with any path of an engine, a worker without a key gets the client's, but never a tenant's. */
+/* As with any path of an engine, a worker without a key gets one that the node has not checked. */
 static struct caller *new_caller(const struct gv_admin_parts *parts,
                                  const struct gv_admin_request *request)
 {

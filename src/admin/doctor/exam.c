@@ -175,14 +175,6 @@ void gv_exam_describe(const struct gv_exam_leg *leg, const struct gv_http_call_r
     }
 }
 
-/* A worker without a key gets that of the client, unless the client is a tenant. */
-static bool may_use_client_key(const struct gv_exam_leg *leg)
-{
-    const struct gv_config *config = leg->exam->shared->node->config;
-    return leg != &leg->exam->service && gv_worker_key(leg->worker)[0] == '\0' &&
-           config->api_keys.count > 0 && config->tenant_api_keys.count == 0;
-}
-
 static void on_done(void *owner, const struct gv_http_call_response *response)
 {
     struct gv_exam_leg *leg = owner;
@@ -195,11 +187,7 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
     bool is_key_refused =
         response->status == 401 ||
         (response->status == 403 && leg->path == gv_sample_path(exam->generation.api));
-    if (is_key_refused && !exam->uses_client_key && may_use_client_key(leg)) {
-        exam->uses_client_key = true;
-        exam->step -= 1;
-        gv_exam_next(exam);
-    } else if (leg == &exam->own && (is_key_refused || gv_exam_is_unavailable(response))) {
+    if (leg == &exam->own && (is_key_refused || gv_exam_is_unavailable(response))) {
         if (is_key_refused) {
             gv_exam_record(exam, "key", false);
         }
@@ -288,8 +276,6 @@ void gv_exam_send(struct gv_exam_leg *leg, const char *path, struct gv_slice bod
     const struct gv_config_list list = {.items = headers, .count = gv_exam_rank(leg) >= 0 ? 2 : 1};
     const struct gv_http_call_request request = {
         .worker = leg->worker,
-        .api_key =
-            exam->uses_client_key && may_use_client_key(leg) ? config->api_keys.items[0] : NULL,
         .headers = &list,
         .method = body.len > 0 ? "POST" : "GET",
         .path = path,

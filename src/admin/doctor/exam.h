@@ -116,7 +116,6 @@ struct gv_exam {
     gv_exam_step_fn on_tick; /* set by a step that waits; called once, at the next tick */
     uint64_t wait_until_ms;
     bool is_full; /* by its load, other requests may evict a prompt at once */
-    bool uses_client_key;
     bool is_done;
 };
 

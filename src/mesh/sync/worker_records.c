@@ -83,7 +83,8 @@ static void set_source_and_key(const struct gv_mesh *mesh, const struct record *
     if (record->is_ours) {
         worker->source = record->source;
         memcpy(worker->api_key, record->api_key, sizeof worker->api_key);
-        worker->node_key = record->node_key;
+        /* A worker that was added here without a key gets the same one as at the other nodes. */
+        worker->node_key = record->source == GV_SOURCE_API ? worker->node_key : record->node_key;
     } else if (listed != NULL) {
         worker->source = worker->by_operator ? GV_SOURCE_MESH : GV_SOURCE_FLAG;
         memcpy(worker->api_key, listed->api_key, sizeof worker->api_key);

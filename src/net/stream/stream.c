@@ -316,3 +316,12 @@ struct gv_addr gv_stream_peer(const struct gv_stream *stream)
 {
     return stream->peer;
 }
+
+struct gv_addr gv_stream_local(const struct gv_stream *stream)
+{
+    struct sockaddr_storage at;
+    int len = sizeof at;
+    return uv_tcp_getsockname(&stream->tcp, (struct sockaddr *)&at, &len) == 0
+               ? gv_net_from_sockaddr((const struct sockaddr *)&at)
+               : (struct gv_addr){};
+}

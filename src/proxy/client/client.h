@@ -147,6 +147,7 @@ struct gv_client {
     uint64_t started_us;        /* when the last byte of the request arrived */
     char request_id[GV_REQUEST_ID_BYTES];
     bool asks_description; /* the path makes an engine describe itself, see description.h */
+    bool is_for_admin;     /* the route is one of the admin API */
     bool has_head;
     bool owes_access_line; /* the request is not logged yet, and no struct gv_request will log it */
     bool keeps_body;       /* a handler will read the body; else it is dropped as it arrives */

@@ -43,8 +43,6 @@ static void free_pending(struct gv_pending_call *pending)
     gv_mem_free(GV_MEM_REQUEST, pending->call.query);
     gv_mem_free(GV_MEM_REQUEST, pending->call.key);
     gv_mem_free(GV_MEM_REQUEST, pending->call.content_type);
-    gv_mem_free(GV_MEM_REQUEST, pending->call.origin);
-    gv_mem_free(GV_MEM_REQUEST, pending->call.host);
     gv_mem_free(GV_MEM_REQUEST, pending->call.tenant);
     gv_mem_free(GV_MEM_REQUEST, pending->call.request_id);
     gv_mem_free(GV_MEM_REQUEST, (void *)(uintptr_t)pending->call.body.data);
@@ -72,8 +70,6 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     call->query = copy(head->query);
     call->key = copy(gv_principal_key(head));
     call->content_type = copy(gv_head_find(head, "content-type"));
-    call->origin = copy(gv_head_find(head, "origin"));
-    call->host = copy(gv_head_find(head, "host"));
     call->tenant = copy(gv_tenant_limits_sender(client));
     call->principal = client->principal;
     call->hides_key = gv_request_head_hides_key(client);
@@ -82,8 +78,8 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     call->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "accept-encoding"));
     call->peer = gv_client_address(client);
     if (call->path == NULL || call->query == NULL || call->key == NULL ||
-        call->content_type == NULL || call->origin == NULL || call->host == NULL ||
-        call->tenant == NULL || call->request_id == NULL || call->body.data == NULL) {
+        call->content_type == NULL || call->tenant == NULL || call->request_id == NULL ||
+        call->body.data == NULL) {
         free_pending(pending);
         return NULL;
     }

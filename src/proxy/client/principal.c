@@ -2,6 +2,10 @@
 #include "grapevine/proxy/access/principal.h"
 
 #include "grapevine/config/control.h"
+#include "grapevine/crypto/operator_key.h"
+#include "grapevine/http/origin.h"
+#include "grapevine/proxy/proxy.h"
+#include "grapevine/proxy/sender.h"
 #include "proxy/peer/peer.h"
 #include <string.h>
 
@@ -15,17 +19,32 @@ struct gv_slice gv_principal_key(const struct gv_head *head)
 bool gv_principal_is_operator_key(const struct gv_config *config, struct gv_slice key)
 {
     struct gv_control_key found;
-    return gv_control_key_find(&config->control_keys, key, &found);
+    return gv_slice_starts_with(key, GV_OWN_KEY_PREFIX) ||
+           gv_control_key_find(&config->control_keys, key, &found);
 }
 
-void gv_principal_find(const struct gv_config *config, const struct gv_tenants *tenants,
-                       const struct gv_head *head, struct gv_principal *principal)
+static void find_by_own_key(const struct gv_proxy_shared *shared, const struct gv_head *head,
+                            struct gv_slice given, struct gv_principal *principal)
 {
-    *principal = (struct gv_principal){
-        .role = GV_ROLE_ANONYMOUS, .needs_no_key = config->api_keys.count == 0 && tenants == NULL};
-    if (principal->needs_no_key && config->control_keys.count == 0) {
-        return;
+    bool has_own_keys = shared->events != NULL && shared->events->own_role != NULL;
+    principal->role = has_own_keys && gv_slice_starts_with(given, GV_OWN_KEY_PREFIX)
+                          ? shared->events->own_role(shared->owner, head, given)
+                          : GV_ROLE_UNKNOWN;
+    if (principal->role != GV_ROLE_UNKNOWN) {
+        principal->operator_id = gv_slice_text("own");
+        principal->operator_name =
+            gv_slice_text(principal->role == GV_ROLE_NODE ? "node" : GV_OPERATOR_KEY_FILE);
     }
+}
+
+void gv_principal_find(const struct gv_proxy_shared *shared, const struct gv_head *head,
+                       struct gv_principal *principal)
+{
+    const struct gv_config *config = shared->config;
+    *principal = (struct gv_principal){
+        .role = GV_ROLE_ANONYMOUS,
+        .needs_no_key = config->api_keys.count == 0 && shared->tenants == NULL,
+        .is_named_tenant = gv_sender_named_tenant(config, head).len > 0};
     struct gv_slice given = gv_principal_key(head);
     if (given.len == 0) {
         /* An empty bearer token is a key that the client has failed to fill in. */
@@ -33,7 +52,7 @@ void gv_principal_find(const struct gv_config *config, const struct gv_tenants *
         principal->role = has_scheme ? GV_ROLE_UNKNOWN : GV_ROLE_ANONYMOUS;
         return;
     }
-    const struct gv_api_key *key = gv_tenants_find_key(tenants, given);
+    const struct gv_api_key *key = gv_tenants_find_key(shared->tenants, given);
     struct gv_control_key control;
     if (key != NULL) {
         principal->role = key->tenant != NULL ? GV_ROLE_TENANT : GV_ROLE_CLIENT;
@@ -47,13 +66,81 @@ void gv_principal_find(const struct gv_config *config, const struct gv_tenants *
         principal->operator_id = control.id;
         principal->operator_name = control.name;
     } else {
-        principal->role = GV_ROLE_UNKNOWN;
+        find_by_own_key(shared, head, given, principal);
     }
 }
 
+void gv_principal_locate(struct gv_principal *principal, const struct gv_head *head,
+                         const struct gv_addr *peer, const struct gv_addr *local)
+{
+    bool is_direct = !gv_origin_is_proxied(head);
+    bool is_loopback = is_direct && gv_addr_is_loopback(peer);
+    struct gv_addr host = *peer;
+    host.port = local->port;
+    if (gv_origin_is_foreign_page(head)) {
+        principal->origin = GV_FROM_PAGE;
+        return;
+    }
+    if (is_loopback) {
+        principal->origin =
+            gv_origin_has_fixed_host(head) ? GV_FROM_LOOPBACK : GV_FROM_LOOPBACK_BY_NAME;
+    }
+    if (is_loopback || (is_direct && gv_addr_equal(&host, local))) {
+        principal->local = *local;
+    }
+}
+
+/* ---- clearance ---- */
+
 static bool is_operator(enum gv_role role)
 {
-    return role == GV_ROLE_USER || role == GV_ROLE_ADMIN;
+    return role == GV_ROLE_USER || role == GV_ROLE_ADMIN || role == GV_ROLE_NODE;
+}
+
+static bool is_tenant(const struct gv_principal *principal)
+{
+    return principal->role == GV_ROLE_TENANT || principal->is_named_tenant;
+}
+
+static bool may_infer(const struct gv_principal *principal)
+{
+    return principal->needs_no_key || principal->role == GV_ROLE_TENANT ||
+           principal->role == GV_ROLE_CLIENT;
+}
+
+/* Does --admin-access admit the principal without an operator's key? */
+static bool is_admitted_by_mode(const struct gv_config *config,
+                                const struct gv_principal *principal)
+{
+    switch (config->admin_access_mode) {
+    case GV_ADMIN_ACCESS_LOCAL:
+        return !config->has_api_keys && principal->origin == GV_FROM_LOOPBACK;
+    case GV_ADMIN_ACCESS_CLIENTS:
+        return principal->role == GV_ROLE_CLIENT ||
+               (principal->needs_no_key && principal->origin != GV_FROM_PAGE);
+    case GV_ADMIN_ACCESS_OPERATORS:
+        break;
+    }
+    return false;
+}
+
+static enum gv_clearance check_admin(const struct gv_config *config,
+                                     const struct gv_principal *principal, enum gv_auth_need need)
+{
+    bool is_admitted = is_admitted_by_mode(config, principal);
+    if (need == GV_AUTH_METRICS) {
+        is_admitted = config->prometheus_require_key != 0
+                          ? is_admitted && principal->role == GV_ROLE_CLIENT
+                          : is_admitted || !config->has_api_keys;
+    }
+    if (is_admitted && !is_tenant(principal)) {
+        return GV_CLEARANCE_GRANTED;
+    }
+    if (!is_operator(principal->role)) {
+        return GV_CLEARANCE_LACKS_OPERATOR_KEY;
+    }
+    return need == GV_AUTH_CHANGE && principal->role == GV_ROLE_USER ? GV_CLEARANCE_READ_ONLY
+                                                                     : GV_CLEARANCE_GRANTED;
 }
 
 static enum gv_clearance granted_if(bool has_key)
@@ -61,41 +148,23 @@ static enum gv_clearance granted_if(bool has_key)
     return has_key ? GV_CLEARANCE_GRANTED : GV_CLEARANCE_LACKS_KEY;
 }
 
-static enum gv_clearance check_operator(enum gv_role role, enum gv_auth_need need)
-{
-    if (!is_operator(role)) {
-        return GV_CLEARANCE_LACKS_OPERATOR_KEY;
-    }
-    return need == GV_AUTH_CHANGE && role != GV_ROLE_ADMIN ? GV_CLEARANCE_READ_ONLY
-                                                           : GV_CLEARANCE_GRANTED;
-}
-
 enum gv_clearance gv_principal_check(const struct gv_config *config,
-                                     const struct gv_principal *principal, enum gv_auth_need need,
-                                     bool is_at_data_port)
+                                     const struct gv_principal *principal, enum gv_auth_need need)
 {
-    enum gv_role role = principal->role;
-    bool is_open = principal->needs_no_key;
     switch (need) {
     case GV_AUTH_NOTHING:
         return GV_CLEARANCE_GRANTED;
-    case GV_AUTH_NO_WRONG:
-        return granted_if(is_open || role != GV_ROLE_UNKNOWN);
+    case GV_AUTH_ANY_KEY:
+        return granted_if(may_infer(principal) || is_operator(principal->role));
     case GV_AUTH_INFERENCE:
-        return granted_if(is_open || role == GV_ROLE_TENANT || role == GV_ROLE_CLIENT);
+        return granted_if(may_infer(principal));
     case GV_AUTH_CLIENT:
-        return role == GV_ROLE_TENANT ? GV_CLEARANCE_NOT_FOR_TENANTS
-                                      : granted_if(is_open || role == GV_ROLE_CLIENT);
+        return may_infer(principal) && is_tenant(principal) ? GV_CLEARANCE_NOT_FOR_TENANTS
+                                                            : granted_if(may_infer(principal));
     case GV_AUTH_METRICS:
-        if (is_at_data_port ? is_open : config->prometheus_require_key == 0) {
-            return GV_CLEARANCE_GRANTED;
-        }
-        return role == GV_ROLE_TENANT ? GV_CLEARANCE_NOT_FOR_TENANTS
-                                      : granted_if(role == GV_ROLE_CLIENT || is_operator(role));
     case GV_AUTH_READ:
     case GV_AUTH_CHANGE:
-        return config->control_keys.count > 0 ? check_operator(role, need)
-                                              : granted_if(is_open || role == GV_ROLE_CLIENT);
+        return check_admin(config, principal, need);
     }
     return GV_CLEARANCE_LACKS_KEY;
 }

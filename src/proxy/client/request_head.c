@@ -214,8 +214,8 @@ static struct gv_route_rule rule_of(const struct gv_client *client, const struct
     char path[GV_LOCAL_ROUTE_BYTES];
     switch (client->route) {
     case GV_ROUTE_WORKER: {
-        bool is_closed = client->tenant != NULL && !gv_api_is_open_to_tenants(head) &&
-                         !is_opened_to_tenants(client, head);
+        bool is_closed = (client->tenant != NULL || client->principal.is_named_tenant) &&
+                         !gv_api_is_open_to_tenants(head) && !is_opened_to_tenants(client, head);
         return (struct gv_route_rule){is_closed ? GV_AUTH_CLIENT : GV_AUTH_INFERENCE,
                                       GV_CHARGE_REQUEST};
     }
@@ -235,10 +235,15 @@ static enum gv_clearance guard(struct gv_client *client, const struct gv_head *h
 {
     const struct gv_proxy_shared *shared = client->proxy->shared;
     struct gv_route_rule rule = rule_of(client, head);
-    enum gv_clearance clearance =
-        gv_principal_check(shared->config, &client->principal, rule.need, true);
+    client->is_for_admin = gv_auth_is_admin(rule.need);
+    if (client->is_for_admin) {
+        struct gv_addr peer = gv_stream_peer(client->stream);
+        struct gv_addr local = gv_stream_local(client->stream);
+        gv_principal_locate(&client->principal, head, &peer, &local);
+    }
+    enum gv_clearance clearance = gv_principal_check(shared->config, &client->principal, rule.need);
     /* A stranger must not use up a tenant's limits with a header that names it. */
-    client->charge = gv_principal_is_trusted(&client->principal) ? rule.charge : GV_CHARGE_FREE;
+    client->charge = clearance == GV_CLEARANCE_GRANTED ? rule.charge : GV_CHARGE_FREE;
     client->keeps_body = clearance == GV_CLEARANCE_GRANTED && needs_body(client, head);
     return clearance;
 }
@@ -249,7 +254,7 @@ enum gv_problem gv_request_head_judge(struct gv_client *client)
     drop_trailing_slashes(client);
     client->problem_detail = NULL;
     const struct gv_proxy_shared *shared = client->proxy->shared;
-    gv_principal_find(shared->config, shared->tenants, head, &client->principal);
+    gv_principal_find(shared, head, &client->principal);
     client->tenant = client->principal.role == GV_ROLE_TENANT ? &client->principal.tenant : NULL;
     enum gv_problem problem = find_route(client, head);
     enum gv_clearance clearance = guard(client, head);
@@ -304,15 +309,15 @@ bool gv_request_head_is_key_header(struct gv_slice name)
            gv_slice_equal_nocase(name, gv_slice_text("api-key")); /* Azure's clients */
 }
 
-/* A client may send several such headers, or forget the scheme, so every one of them is looked at.
+/* A key that the node has checked is never passed on. Where it checks none, a client may bring the
+ * engine's own. It may send several such headers, or forget the scheme, so each one is looked at.
  */
 bool gv_request_head_hides_key(const struct gv_client *client)
 {
     const struct gv_head *head = &client->head;
     const struct gv_proxy_shared *shared = client->proxy->shared;
-    bool has_operators = shared->config->control_keys.count > 0;
-    bool hides = client->tenant != NULL;
-    for (size_t i = 0; has_operators && !hides && i < head->header_count; i++) {
+    bool hides = !client->principal.needs_no_key;
+    for (size_t i = 0; !hides && i < head->header_count; i++) {
         struct gv_slice value = head->headers[i].value;
         hides = gv_request_head_is_key_header(head->headers[i].name) &&
                 (gv_principal_is_operator_key(shared->config, value) ||
@@ -394,6 +399,19 @@ static struct gv_cors cors_of(const struct gv_client *client)
     return (struct gv_cors){.origins = origins->items, .count = origins->count};
 }
 
+/* Is the request, or the one that this preflight announces, for the admin API? */
+static bool concerns_admin(const struct gv_client *client)
+{
+    const struct gv_proxy_events *events = client->proxy->shared->events;
+    char path[GV_LOCAL_ROUTE_BYTES];
+    if (client->route != GV_ROUTE_OPTIONS) {
+        return client->is_for_admin;
+    }
+    return events->rule_of != NULL && events->has_route != NULL &&
+           gv_slice_copy_text(client->head.path, path, sizeof path) && events->has_route(path) &&
+           gv_auth_is_admin(events->rule_of(GV_METHOD_GET, path).need);
+}
+
 /* The methods for the Allow field of a 405 response. */
 static const char *allowed_methods(const struct gv_client *client)
 {
@@ -457,7 +475,7 @@ enum gv_err gv_request_head_lines(const struct gv_client *client, enum gv_proble
         err = gv_tenant_limits_lines(client->request, out);
     }
     err = err == GV_OK ? gv_peer_append_lines(client, out) : err;
-    if (err != GV_OK) {
+    if (err != GV_OK || (cors.count == 0 && concerns_admin(client))) {
         return err;
     }
     return client->route == GV_ROUTE_OPTIONS ? gv_cors_preflight(&cors, &client->head, out)

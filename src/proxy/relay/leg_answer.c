@@ -57,6 +57,17 @@ enum gv_err gv_leg_read(struct gv_request *request, struct gv_leg *leg, struct g
     return err;
 }
 
+const char *gv_leg_key(const struct gv_request *request, const struct gv_leg *leg)
+{
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    if (worker == NULL) { /* It was removed while it served the request. */
+        return gv_config_worker_key(request->proxy->shared->config);
+    }
+    bool has_key = worker->provider != NULL && worker->provider->provider->key != NULL;
+    return has_key ? worker->provider->provider->key : gv_worker_key(worker);
+}
+
 void gv_leg_assume_missing_rank(struct gv_leg *leg)
 {
     leg->reader.verdict.kind = GV_VERDICT_NO_RANK;

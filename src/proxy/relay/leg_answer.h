@@ -19,6 +19,9 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 GV_MUST_USE enum gv_err gv_leg_read(struct gv_request *request, struct gv_leg *leg,
                                     struct gv_slice *bytes);
 
+/** The key that the node sends to the engine of `leg`; borrowed. "": there is none. */
+const char *gv_leg_key(const struct gv_request *request, const struct gv_leg *leg);
+
 /** Take a response that was torn before any output for the rejection of its rank. */
 void gv_leg_assume_missing_rank(struct gv_leg *leg);
 

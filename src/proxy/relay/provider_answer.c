@@ -4,12 +4,9 @@
 #include "grapevine/api/provider_error.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/metric.h"
-#include "grapevine/http/escape.h"
+#include "grapevine/http/mask.h"
 #include "proxy/peer/peer.h"
 #include <stdio.h>
-
-/* A shorter key is a placeholder such as "x", and masking it would garble the error. */
-#define SECRET_BYTES_MIN 8u
 
 static_assert(GV_PROVIDER_ERROR_WORD_MAX == GV_PROVIDER_WORD_MAX, "the words are copied whole");
 
@@ -26,39 +23,14 @@ GV_METRIC(errors, COUNTER, "gv_provider_errors_total",
 
 /* ---- secrets ---- */
 
-/* Some encoders escape the "/", "+" or "=" of a key. */
-static void mask_escaped(struct gv_buf *text, const char *secret)
-{
-    struct gv_slice all = gv_buf_slice(text);
-    if (strlen(secret) < SECRET_BYTES_MIN || !gv_escape_hides(all, secret)) {
-        return;
-    }
-    for (size_t at = 0; at < all.len; at++) {
-        size_t len = gv_escape_match(gv_slice_of(all.data + at, all.len - at), secret);
-        memset(text->data + text->start + at, '*', len != SIZE_MAX ? len : 0);
-    }
-}
-
-/* `secret` is the end of a NUL-terminated string, but for blanks behind it. */
-static void mask(struct gv_buf *text, struct gv_slice secret)
-{
-    struct gv_slice rest = gv_buf_slice(text);
-    const uint8_t *found;
-    while (secret.len >= SECRET_BYTES_MIN && (found = gv_slice_find(rest, secret)) != NULL) {
-        memset(text->data + (found - text->data), '*', secret.len);
-        rest = gv_slice_of(found + secret.len, rest.len - (size_t)(found - rest.data) - secret.len);
-    }
-    mask_escaped(text, (const char *)secret.data);
-}
-
 /* An error may quote a token without the scheme before it. */
 static void mask_secrets(struct gv_buf *text, const struct gv_provider *provider)
 {
-    mask(text, gv_slice_text(provider->key != NULL ? provider->key : ""));
+    gv_mask(text, gv_slice_text(provider->key != NULL ? provider->key : ""));
     for (uint32_t i = 0; i < provider->header_count; i++) {
         const char *blank = strrchr(provider->headers[i], ' ');
-        mask(text, gv_provider_header_value(provider, i));
-        mask(text, gv_slice_text(blank != NULL ? blank + 1 : ""));
+        gv_mask(text, gv_provider_header_value(provider, i));
+        gv_mask(text, gv_slice_text(blank != NULL ? blank + 1 : ""));
     }
 }
 

@@ -2,6 +2,7 @@
 #include "proxy/relay/receiving.h"
 
 #include "grapevine/api/model_fields.h"
+#include "grapevine/http/mask.h"
 #include "proxy/continuation/broken_answer.h"
 #include "proxy/migration/stall.h"
 #include "proxy/pd/blame.h"
@@ -149,6 +150,7 @@ static void take_end(struct gv_request *request, uint32_t i)
     struct gv_leg *leg = &request->legs[i];
     gv_leg_on_output(request, leg);
     if (request->retry.is_buffering) {
+        gv_mask(&request->failures.buffered.body, gv_slice_text(gv_leg_key(request, leg)));
         gv_leg_release(request, leg);
         gv_request_report(request, gv_leg_events_buffered(request, i, true));
     } else if (i == request->retry.answer_leg) {
@@ -193,6 +195,7 @@ static void give_up_answer(struct gv_request *request, uint32_t i, enum gv_cause
 static void take_held(struct gv_request *request, uint32_t i)
 {
     struct gv_leg *leg = &request->legs[i];
+    gv_mask(&leg->reader.held, gv_slice_text(gv_leg_key(request, leg)));
     if (leg->answer.is_of_provider && gv_provider_answer_judge(request, leg)) {
         fail_leg(request, i, GV_CAUSE_KEY);
         return;

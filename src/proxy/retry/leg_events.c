@@ -68,14 +68,10 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
 }
 
 /* Does the node's configuration, and not the client, determine the API key that `worker` gets? It
- * does if the worker has its own key, and for a tenant, whose key is never forwarded. It also does
- * if the client has sent the node's only --api-key, which health checks send too. */
+ * does if the worker has its own key, and if the node checks keys, which it never forwards. */
 static bool has_node_chosen_key(const struct gv_request *request, const struct gv_worker *worker)
 {
-    const struct gv_config_list *keys = &request->proxy->shared->config->api_keys;
-    struct gv_slice sent = gv_head_bearer(gv_head_find(&request->client->head, "authorization"));
-    return gv_worker_key(worker)[0] != '\0' || request->client->tenant != NULL ||
-           (keys->count == 1 && gv_slice_is(sent, keys->items[0]));
+    return gv_worker_key(worker)[0] != '\0' || !request->client->principal.needs_no_key;
 }
 
 bool gv_leg_events_is_key_refused(const struct gv_request *request, uint32_t i, uint16_t status)

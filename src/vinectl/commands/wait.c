@@ -155,7 +155,7 @@ enum outcome wait_command(const struct context *context)
         passed_ms = gv_clock_us() / 1000 - began_ms;
     }
     if (outcome == OUTCOME_REFUSED) {
-        print_error("%s: the key is missing or was not accepted; give one with --api-key-file",
+        print_error("%s: the key is missing or was not accepted; " REQUEST_KEY_ADVICE,
                     context->endpoint);
     } else {
         outcome = verdict(context, &progress, is_true, (double)passed_ms / 1000);

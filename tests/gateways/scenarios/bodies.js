@@ -32,7 +32,7 @@ export const bodies = async (t, startSite) => {
   const engine = await startOwnEngine(t, 'own', ({ body }, response) =>
     sendJson(response, 200, { isSame: [usual, large, largest].some((sent) => sent.equals(body)) }));
   // With admission, prompts of millions of tokens would wait for room.
-  const site = await startSite([engine], { api_key: [OPERATOR_KEY], max_payload_size: MAX_BODY_BYTES, admission: 'off' });
+  const site = await startSite([engine], { api_key: [OPERATOR_KEY], admin_access: 'clients', max_payload_size: MAX_BODY_BYTES, admission: 'off' });
 
   await site.inTurn('bodies of up to 64 MiB reach the engine unchanged', async ({ url }) => {
     for (const body of [usual, large, largest]) {

@@ -106,7 +106,7 @@ const envoyDefaults = async (t, { namespace, kubelet, specs: { HTTPRoute } }) =>
 export const requests = async (t, startSite) => {
   const arrivals = new EventEmitter();
   const own = await startOwnEngine(t, 'own', (request, response) => arrivals.emit('request', request, response));
-  const site = await startSite([own, await startEngine(t)], { api_key: [OPERATOR_KEY],
+  const site = await startSite([own, await startEngine(t)], { api_key: [OPERATOR_KEY], admin_access: 'clients',
     known_model: ['late'], worker_wait_secs: 600, trusted_proxies: ['192.0.2.0/24'] });
   for (const group of [heads, streams]) await group(site, () => once(arrivals, 'request', { signal: AbortSignal.timeout(120000) }));
   await t.test("Envoy: without the manual's settings, underscores, long waits and crowds fail", { skip: !options.envoy },

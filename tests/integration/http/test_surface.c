@@ -66,9 +66,8 @@ static void cors_requests_of_other_origins_are_answered(void)
     gv_rig_stop(&rig);
 }
 
-/* A tenant's key is a secret between the tenant and the router. Other keys are passed on, because
- * the worker may have issued them. */
-static void a_tenants_key_reaches_no_worker(void)
+/* A key that the router checks is a secret between the two. */
+static void the_key_of_a_tenant_or_client_reaches_no_worker(void)
 {
     static char key[] = "acme:sk-acme";
     static char *keys[] = {key};
@@ -88,13 +87,13 @@ static void a_tenants_key_reaches_no_worker(void)
     CU_ASSERT_FALSE(gv_fake_was_sent(fake, "sk-acme"));
     CU_ASSERT_EQUAL(
         gv_talk_status(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY), 200);
-    CU_ASSERT_TRUE(gv_fake_was_sent(fake, "Bearer sesame"));
+    CU_ASSERT_FALSE(gv_fake_was_sent(fake, "sesame"));
     gv_rig_stop(&rig);
     gv_tenants_free(tenants);
 }
 
-/* With operator keys, the data port leaves requests for administration to the control plane. All
- * other requests need a client key as before. */
+/* The data port leaves requests for administration to the control plane. All other requests need a
+ * client key. */
 static void operator_keys_are_checked_by_the_control_plane_only(void)
 {
     static char key[] = "sesame";
@@ -104,15 +103,9 @@ static void operator_keys_are_checked_by_the_control_plane_only(void)
     static const struct {
         const char *method;
         const char *path;
-        int without; /* without and with operator keys */
-        int with;
-    } rows[] = {
-        {"GET", "/workers", 401, 404}, /* 404: the request was accepted, but the rig has no such
-                                          path */
-        {"POST", "/workers", 401, 404}, {"DELETE", "/workers/x", 401, 404},
-        {"GET", "/metrics", 401, 404},  {"POST", CHAT, 401, 401},
-        {"GET", CHAT, 401, 401},
-    };
+        int status; /* 404: the request was passed on, but the rig has no such path */
+    } rows[] = {{"GET", "/workers", 404}, {"POST", "/workers", 404}, {"DELETE", "/workers/x", 404},
+                {"GET", "/metrics", 404}, {"POST", CHAT, 401},       {"GET", CHAT, 401}};
     for (int with = 0; with <= 1; with++) {
         fake = gv_rig_init_with(&rig, reply_hello);
         rig.config.api_keys.items = keys;
@@ -123,7 +116,7 @@ static void operator_keys_are_checked_by_the_control_plane_only(void)
         for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
             CU_ASSERT_EQUAL(gv_talk_status(rig.port, rows[i].method, rows[i].path,
                                            "Authorization: Bearer anns\r\n", NULL),
-                            with ? rows[i].with : rows[i].without);
+                            rows[i].status);
         }
         gv_rig_stop(&rig);
     }
@@ -261,7 +254,7 @@ static void an_error_names_the_worker_by_its_id(void)
 }
 
 GV_SUITE("integration/surface", GV_CASE(cors_requests_of_other_origins_are_answered),
-         GV_CASE(a_tenants_key_reaches_no_worker),
+         GV_CASE(the_key_of_a_tenant_or_client_reaches_no_worker),
          GV_CASE(operator_keys_are_checked_by_the_control_plane_only),
          GV_CASE(with_a_list_only_its_origins_are_allowed), GV_CASE(head_is_get_without_a_body),
          GV_CASE(the_request_id_comes_from_the_first_configured_header),

@@ -37,7 +37,7 @@ static struct gv_reply ask(struct gv_world_node *node, const char *key)
 /* The rate that a node allows the tenant acme, in requests per second; -1: not reported. */
 static double share_of(struct gv_world_node *node)
 {
-    return gv_talk_number(node->metrics_port, "/metrics", "gv_tenant_share{tenant=\"acme\"} ", -1);
+    return gv_world_metric(node, "gv_tenant_share{tenant=\"acme\"} ");
 }
 
 static bool has_third(struct gv_world_node *node)

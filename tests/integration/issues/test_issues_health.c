@@ -172,7 +172,9 @@ static void workers_get_the_only_client_key_unless_they_have_one(void)
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
-    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/v1/models/mock-model"), 200);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(node->port, "GET", "/v1/models/mock-model", gv_talk_bearer("sesame"), NULL),
+        200);
     static const char *const clients[] = {"Authorization: Bearer sesame\r\n",
                                           "Authorization: Bearer sk-acme\r\n"};
     for (size_t i = 0; i < 2; i++) {

@@ -4,39 +4,16 @@
  */
 #include "support/harness.h"
 
-/* /metrics has the names of all tenants. Scrapers use the admin port, and have no key. */
-static void each_port_asks_for_the_keys_that_its_users_have(void)
-{
-    const char *const flags[] = {"--api-key", "sesame", "--tenant-api-keys", "acme:sk-acme", NULL};
-    (void)gv_world_start(&world, 1, flags);
-    struct gv_world_node *node = &world.nodes[0];
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/metrics", "sk-acme"), 403);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/engine_metrics", "sk-acme"), 403);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/metrics", "wrong"), 401);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/metrics", "sesame"), 200);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/metrics", NULL), 200);
-    for (int i = 0; i < 2; i++) {
-        uint16_t port = i == 0 ? node->port : node->metrics_port;
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models", NULL), 200);
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models/mock-model", NULL), 200);
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models", "sk-acme"), 200);
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/v1/models", "wrong"), 401);
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/health", "wrong"), 200);
-    }
-    gv_world_end(&world);
-}
-
-static void metrics_take_the_keys_of_clients_and_operators_on_both_ports(void)
+static void metrics_take_only_the_keys_of_operators_on_both_ports(void)
 {
     const char *const flags[] = {"--api-key=sesame", "--tenant-api-keys=acme:sk-acme",
-                                 "--control-plane-api-keys=1:bob:user:bobs",
-                                 "--prometheus-require-key", NULL};
+                                 "--control-plane-api-keys=1:bob:user:bobs", NULL};
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
     for (int i = 0; i < 2; i++) {
         uint16_t port = i == 0 ? node->port : node->metrics_port;
         CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "bobs"), 200);
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "sesame"), 200);
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "sk-acme"), 403);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "sesame"), 401);
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "sk-acme"), 401);
         CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", "wrong"), 401);
         CU_ASSERT_EQUAL(gv_talk_get_with_key(port, "/metrics", NULL), 401);
     }
@@ -63,7 +40,7 @@ static void a_foreign_page_adds_no_worker_over_either_port(void)
     struct gv_world_node *node = gv_world_start_alone(&world, NULL);
     for (int i = 0; i < 2; i++) {
         uint16_t port = i == 0 ? node->port : node->metrics_port;
-        CU_ASSERT_EQUAL(gv_talk_status(port, "POST", "/workers", page, spec), 403);
+        CU_ASSERT_EQUAL(gv_talk_status(port, "POST", "/workers", page, spec), 401);
     }
     (void)snprintf(own, sizeof own, "Origin: http://127.0.0.1:%u\r\n", (unsigned)node->port);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", own, spec), 202);
@@ -153,8 +130,7 @@ static void a_dead_engine_has_its_id_in_errors_and_its_url_in_the_log(void)
     gv_world_end(&world);
 }
 
-GV_SUITE("integration/admin_ports", GV_CASE(each_port_asks_for_the_keys_that_its_users_have),
-         GV_CASE(metrics_take_the_keys_of_clients_and_operators_on_both_ports),
+GV_SUITE("integration/admin_ports", GV_CASE(metrics_take_only_the_keys_of_operators_on_both_ports),
          GV_CASE(the_default_policy_explains_what_it_minimises),
          GV_CASE(a_foreign_page_adds_no_worker_over_either_port),
          GV_CASE(no_port_keeps_the_bodies_of_callers_without_a_key),

@@ -207,13 +207,12 @@ static int count_lines(const char *event, const char *const *flags)
 
 static void one_warning_says_that_a_port_is_open_to_everybody(void)
 {
-    const char *const open[] = {"--prometheus-host", "0.0.0.0", "--host", "0.0.0.0", NULL};
-    const char *const keyed[] = {"--prometheus-host", "0.0.0.0", "--api-key", "sesame", NULL};
-    const char *const shared[] = {"--prometheus-host", "0.0.0.0", "--tenant-api-keys", "a:k", NULL};
-    CU_ASSERT_EQUAL(count_lines(".open ", open), 1);
-    CU_ASSERT_EQUAL(count_lines(".open ", keyed), 0);
-    CU_ASSERT_EQUAL(count_lines(".open ", NULL), 0); /* on 127.0.0.1 */
-    CU_ASSERT_EQUAL(count_lines("metrics.open ", shared), 1);
+#define EVERYWHERE "--prometheus-host", "0.0.0.0", "--host", "0.0.0.0"
+#define OPEN       "--admin-access", "clients"
+    CU_ASSERT_EQUAL(count_lines(".open ", ARGS(EVERYWHERE, OPEN)), 1);
+    CU_ASSERT_EQUAL(count_lines(".open ", ARGS(EVERYWHERE, OPEN, "--api-key", "sesame")), 0);
+    CU_ASSERT_EQUAL(count_lines(".open ", ARGS(OPEN)), 0); /* on 127.0.0.1 */
+    CU_ASSERT_EQUAL(count_lines(".open ", ARGS(EVERYWHERE)), 0);
 }
 
 GV_VIRTUAL_SUITE("integration/node_start",

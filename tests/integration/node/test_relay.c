@@ -102,7 +102,7 @@ static void pipelined_admin_requests_are_answered_in_order(void)
     char got[65536];
     size_t have = 0;
     int fd = gv_talk_connect(node->metrics_port);
-    CU_ASSERT(gv_talk_send_text(fd, "GET /get_loads HTTP/1.1\r\nHost: x\r\n\r\n"
+    CU_ASSERT(gv_talk_send_text(fd, "GET /get_loads HTTP/1.1\r\nHost: localhost\r\n\r\n"
                                     "HEAD /none HTTP/1.1\r\nHost: x\r\n\r\n"
                                     "GET /get_model_info HTTP/1.1\r\nHost: x\r\n\r\n"
                                     "GET /liveness HTTP/1.1\r\nHost: x\r\n"
@@ -177,7 +177,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
     int data = gv_talk_connect(node->port);
     int admin = gv_talk_connect(node->metrics_port);
     static const char flush[] =
-        "POST /flush_cache HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
+        "POST /flush_cache HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n";
     CU_ASSERT(gv_talk_send_text(data, flush));
     CU_ASSERT(gv_talk_send_text(admin, flush));
     GV_AWAIT(gv_fake_was_sent(fake, "POST /flush_cache "));

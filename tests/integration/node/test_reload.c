@@ -10,24 +10,26 @@ static void reload(struct gv_world_node *node, const char *event)
     CU_ASSERT_TRUE_FATAL(gv_process_await(&node->process, event, NULL, 0));
 }
 
+#define NO_MODELS 503 /* The key was accepted, and the node has no workers. */
+
 static void client_keys_are_read_again_on_sighup(void)
 {
     const char *path = gv_test_file("clients", "first\n");
     const char *const flags[] = {"--api-key-file", path, NULL};
     struct gv_world_node *node = gv_world_start_alone(&world, flags);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "first"), 200);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "second"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "first"), NO_MODELS);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "second"), 401);
     (void)gv_test_file("clients", "first\nsecond\n");
     reload(node, "keys.replaced");
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "first"), 200);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "second"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "first"), NO_MODELS);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "second"), NO_MODELS);
     (void)gv_test_file("clients", "second\n");
     reload(node, "keys.replaced node=");
     CU_ASSERT_TRUE(gv_process_await(&node->process, "clients=1", NULL, 0));
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "first"), 401);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "second"), 200);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/workers", "first"), 401);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/workers", "second"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "first"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "second"), NO_MODELS);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/v1/models", "first"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->metrics_port, "/v1/models", "second"), NO_MODELS);
     gv_world_end(&world);
 }
 
@@ -52,7 +54,7 @@ static void keys_of_tenants_and_operators_are_read_again(void)
 }
 
 /* A file may be caught while it is written, which must not open the port. */
-static void bad_or_empty_key_file_leaves_the_old_keys(void)
+static void bad_or_empty_key_file_is_refused_and_opens_nothing(void)
 {
     static const char *const texts[] = {"", "# nothing\n", "\"quoted\"\n", "two words\n", NULL};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -65,8 +67,11 @@ static void bad_or_empty_key_file_leaves_the_old_keys(void)
             (void)gv_test_file("clients", texts[i]);
         }
         reload(node, "reload.refused");
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "good"), 200);
-        CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "other"), 401);
+        gv_test_outlast_ms(5000); /* until the node has read the file on its own, too */
+        GV_AWAIT_THAT(gv_talk_get_with_key(node->port, "/v1/models", "good"), ==,
+                      (texts[i] == NULL ? NO_MODELS : 401));
+        CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "other"), 401);
+        CU_ASSERT_EQUAL(gv_talk_get(node->port, "/v1/models"), 401);
         gv_world_end(&world);
     }
 }
@@ -79,7 +84,7 @@ static void last_key_of_a_kind_is_taken_away_by_a_restart_only(void)
     (void)gv_test_file("node.yaml", "queue_size: 7\n");
     reload(node, "only a restart takes away the last");
     CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "hers"), 200);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "other"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "other"), 401);
     gv_world_end(&world);
 }
 
@@ -188,15 +193,14 @@ static void tenant_limit_comes_and_goes(void)
     (void)write_config("tenant_api_keys: ['acme:acme-key']\nlog_json: true");
     reload(node, "\"reload.done\"");
     CU_ASSERT_EQUAL(send_padded(fd, 1), 200);
-    CU_ASSERT_EQUAL(run(node->port, ARGS("reload")), 5); /* it needs an operator's key */
+    CU_ASSERT_EQUAL(run(node->port, ARGS("reload")), 0); /* with the node's own operator key */
     close(fd);
     end();
 }
 
 static double general_bytes(const struct gv_world_node *node)
 {
-    double bytes =
-        gv_talk_number(node->metrics_port, "/metrics", "\ngv_memory_bytes{kind=\"general\"} ", -1);
+    double bytes = gv_world_metric(node, "\ngv_memory_bytes{kind=\"general\"} ");
     GV_ASSERT_THAT_FATAL(bytes, >=, 0);
     return bytes;
 }
@@ -304,7 +308,7 @@ static void config_shows_values_in_force_with_their_sources_and_no_key(void)
 
 GV_SUITE("integration/reload", GV_CASE(client_keys_are_read_again_on_sighup),
          GV_CASE(keys_of_tenants_and_operators_are_read_again),
-         GV_CASE(bad_or_empty_key_file_leaves_the_old_keys),
+         GV_CASE(bad_or_empty_key_file_is_refused_and_opens_nothing),
          GV_CASE(last_key_of_a_kind_is_taken_away_by_a_restart_only),
          GV_CASE(concurrency_limit_comes_shrinks_and_goes_under_running_requests),
          GV_CASE(payload_limit_changes_and_open_connections_stay),

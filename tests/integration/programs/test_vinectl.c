@@ -288,11 +288,11 @@ static void an_unreachable_node_exits_with_3(void)
 
 static void a_cluster_with_an_api_key_requires_it(void)
 {
-    const char *path = gv_test_file("api.key", "sesame\n");
+    const char *path = gv_test_file("wrong.key", "wrong\n");
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_ready_node(&world, ARGS("--api-key", "sesame"));
-    CU_ASSERT_EQUAL(run(node->port, ARGS("workers")), 5);
-    CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "workers")), 0);
+    CU_ASSERT_EQUAL(run(node->port, ARGS("workers")), 0); /* with the node's own key */
+    CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "workers")), 5);
     CU_ASSERT_EQUAL(gv_world_chat(node, "no key", NULL, 0), 401);
     gv_world_end(&world);
 }
@@ -416,7 +416,8 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
             snprintf(command, sizeof command, "cp -p %s %s", rings[0], rings[i]);
             CU_ASSERT_EQUAL_FATAL(system(command), 0);
         }
-        gv_world_add_node(&world, ARGS("--api-key", "sesame", "--mesh-keyring", rings[i]));
+        gv_world_add_node(&world, ARGS("--control-plane-api-keys", "1:ops:admin:sesame",
+                                       "--mesh-keyring", rings[i]));
     }
     uint16_t port = world.nodes[1].port;
     GV_AWAIT(are_three_with_the_same_keys(port, key_file));
@@ -425,7 +426,8 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
 
     CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", key_file, "keys", "use", id)), 1);
     CU_ASSERT_TRUE(said("no node has the key"));
-    CU_ASSERT_EQUAL(run(port, ARGS("keys", "list")), 5);
+    CU_ASSERT_EQUAL(
+        run(port, ARGS("--api-key-file", gv_test_file("wrong.key", "wrong"), "keys", "list")), 5);
     CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", key_file, "--mesh-keyring", rings[0], "keys",
                                    "install", fresh)),
                     0);

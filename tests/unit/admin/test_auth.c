@@ -16,7 +16,7 @@ static void mesh_keys_are_changed_only_with_an_api_key(void)
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/retire", NULL, id), 403);
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/install", NULL, id), 403);
     tear_down(&fixture);
-    char *flags[] = {"--api-key", "sesame", NULL};
+    char *flags[] = {"--control-plane-api-keys", "1:ann:admin:sesame", NULL};
     set_up(&fixture, flags);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/keys", NULL, NULL), 401);
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", NULL, id), 401);
@@ -32,21 +32,21 @@ static const struct {
     const char *path;
     enum {
         OPEN,
-        NO_WRONG_KEY,
+        ANY_KEY,
         READ,
         CHANGE
     } need;
 } doors[] = {
-    {"GET", "/metrics", OPEN},
+    {"GET", "/metrics", READ},
     {"GET", "/health", OPEN},
     {"GET", "/liveness", OPEN},
     {"GET", "/readiness", OPEN},
     {"GET", "/grapevine/v1/openapi.json", OPEN},
-    {"GET", "/v1/models", NO_WRONG_KEY},
-    {"GET", "/v1/models/m", NO_WRONG_KEY},
-    {"GET", "/get_model_info", NO_WRONG_KEY},
-    {"GET", "/get_server_info", NO_WRONG_KEY},
-    {"GET", "/health_generate", NO_WRONG_KEY},
+    {"GET", "/v1/models", ANY_KEY},
+    {"GET", "/v1/models/m", ANY_KEY},
+    {"GET", "/get_model_info", ANY_KEY},
+    {"GET", "/get_server_info", ANY_KEY},
+    {"GET", "/health_generate", OPEN},
     {"POST", "/flush_cache", CHANGE},
     {"GET", "/get_loads", READ},
     {"GET", "/workers", READ},
@@ -82,12 +82,12 @@ static void users_may_read_admins_may_change_and_wrong_keys_are_refused(void)
         int change;
         int models;
     } callers[] = {
-        {NULL, 401, 401, 0},
+        {NULL, 401, 401, 401},
         {"Authorization: Bearer sesame\r\n", 401, 401, 0}, /* a key for clients */
         {"Authorization: Bearer bobs\r\n", 0, 403, 0},     /* the role is user */
         {"Authorization: Bearer \r\n", 401, 401, 401},
         {"Authorization: Bearer wrong\r\n", 401, 401, 401},
-        {"Authorization: Basic anns\r\n", 401, 401, 0},
+        {"Authorization: Basic anns\r\n", 401, 401, 401},
         {"Authorization: Bearer anns\r\n", 0, 0, 0},
         {"authorization: bearer  anns\r\n", 0, 0, 0},
     };
@@ -104,10 +104,10 @@ static void users_may_read_admins_may_change_and_wrong_keys_are_refused(void)
         for (size_t k = 0; k < sizeof callers / sizeof callers[0]; k++) {
             int status = ask(&fixture, doors[i].method, doors[i].path, callers[k].header,
                              strcmp(doors[i].method, "POST") == 0 ? "{" : NULL);
-            int refused = doors[i].need == CHANGE         ? callers[k].change
-                          : doors[i].need == READ         ? callers[k].read
-                          : doors[i].need == NO_WRONG_KEY ? callers[k].models
-                                                          : 0;
+            int refused = doors[i].need == CHANGE    ? callers[k].change
+                          : doors[i].need == READ    ? callers[k].read
+                          : doors[i].need == ANY_KEY ? callers[k].models
+                                                     : 0;
             if (refused == 0) {
                 CU_ASSERT_NOT_EQUAL(status, 401);
                 CU_ASSERT_NOT_EQUAL(status, 403);
@@ -117,30 +117,6 @@ static void users_may_read_admins_may_change_and_wrong_keys_are_refused(void)
             }
         }
     }
-    tear_down(&fixture);
-}
-
-/* Prometheus shows no key unless it is told to. */
-static void metrics_need_a_key_only_with_the_option(void)
-{
-    struct fixture fixture;
-    char *open[] = {"--api-key", "sesame", NULL};
-    char *closed[] = {"--api-key",
-                      "sesame",
-                      "--control-plane-api-keys",
-                      "2:bob:user:bobs",
-                      "--prometheus-require-key",
-                      NULL};
-    set_up(&fixture, open);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL), 200);
-    tear_down(&fixture);
-    set_up(&fixture, closed);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL), 401);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", "Authorization: Bearer wrong\r\n", NULL), 401);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", "Authorization: Bearer sesame\r\n", NULL),
-                    200);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", "Authorization: Bearer bobs\r\n", NULL), 200);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL), 503); /* not a 401 */
     tear_down(&fixture);
 }
 
@@ -159,7 +135,7 @@ static void the_longest_key_that_can_be_configured_is_accepted(void)
 {
     static char key[4098];
     struct fixture fixture;
-    char *flags[] = {"--api-key", key, NULL};
+    char *flags[] = {"--api-key", key, "--admin-access", "clients", NULL};
     for (int len = 600; len <= 4096; len += 4096 - 600) {
         memset(key, 0, sizeof key);
         memset(key, 'k', (size_t)len);
@@ -179,12 +155,12 @@ static void a_page_of_another_site_cannot_change_a_node_without_keys(void)
         const char *headers;
         int status;
     } cases[] = {
-        {"Origin: https://evil.example\r\nContent-Type: text/plain\r\n", 403},
-        {"Origin: https://evil.example\r\nContent-Type: application/json\r\n", 403},
-        {"Origin: null\r\n", 403},
-        {"Origin: http://127.0.0.1.evil.example\r\n", 403},
+        {"Origin: https://evil.example\r\nContent-Type: text/plain\r\n", 401},
+        {"Origin: https://evil.example\r\nContent-Type: application/json\r\n", 401},
+        {"Origin: null\r\n", 401},
+        {"Origin: http://127.0.0.1.evil.example\r\n", 401},
         {"Content-Type: text/plain;charset=UTF-8\r\n", 202}, /* fetch() of Node.js */
-        {"Origin: https://ops.example\r\nContent-Type: application/json\r\n", 202}, /* listed */
+        {"Origin: https://ops.example\r\nContent-Type: application/json\r\n", 401}, /* listed */
         {"Content-Type: application/json\r\n", 202},
         {"Content-Type: application/x-www-form-urlencoded\r\n", 202}, /* curl -d */
         {NULL, 202},
@@ -201,11 +177,12 @@ static void a_page_of_another_site_cannot_change_a_node_without_keys(void)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, cases[i].headers, worker), cases[i].status);
     }
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, cases[0].headers, NULL), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, cases[0].headers, NULL), 401);
     snprintf(own, sizeof own, "Origin: http://127.0.0.1:%u\r\n", (unsigned)fixture.port);
     CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, own, worker), 202);
     tear_down(&fixture);
-    char *keyed[] = {"--api-key", "sesame", NULL}; /* which a foreign page does not know */
+    char *keyed[] = {"--control-plane-api-keys", "1:ann:admin:sesame",
+                     NULL}; /* which a foreign page does not know */
     set_up(&fixture, keyed);
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers",
                         "Origin: https://ui.example\r\nAuthorization: Bearer sesame\r\n", worker),
@@ -216,7 +193,7 @@ static void a_page_of_another_site_cannot_change_a_node_without_keys(void)
 static void paths_that_are_not_public_need_an_api_key(void)
 {
     struct fixture fixture;
-    char *flags[] = {"--api-key", "sesame", NULL};
+    char *flags[] = {"--control-plane-api-keys", "1:ann:admin:sesame", NULL};
     set_up(&fixture, flags);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", NULL, NULL), 401);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer sesam\r\n", NULL), 401);
@@ -225,7 +202,7 @@ static void paths_that_are_not_public_need_an_api_key(void)
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer sesame\r\n", NULL),
                     200);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/status", NULL, NULL), 401);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL), 401);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/health", NULL, NULL), 200);
     tear_down(&fixture);
 }
@@ -264,7 +241,6 @@ static void with_control_plane_keys_those_of_clients_open_nothing(void)
 
 GV_SUITE("admin/auth", GV_CASE(paths_that_are_not_public_need_an_api_key),
          GV_CASE(users_may_read_admins_may_change_and_wrong_keys_are_refused),
-         GV_CASE(metrics_need_a_key_only_with_the_option),
          GV_CASE(the_longest_key_that_can_be_configured_is_accepted),
          GV_CASE(a_page_of_another_site_cannot_change_a_node_without_keys),
          GV_CASE(with_control_plane_keys_those_of_clients_open_nothing),

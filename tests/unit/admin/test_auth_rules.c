@@ -17,6 +17,8 @@ static struct gv_proxy_shared shared;
 static const struct gv_admin_parts parts = {.shared = &shared};
 static struct gv_admin_request request;
 static struct gv_response response;
+static const char *peer; /* The node is at 10.0.0.1, and at loopback. */
+static struct gv_header extra;
 
 static void begin(const char *const *flags)
 {
@@ -30,7 +32,9 @@ static void begin(const char *const *flags)
     if (config.api_keys.count + config.tenant_api_keys.count > 0) {
         CU_ASSERT_EQUAL_FATAL(gv_tenants_new(&config, NULL, &shared.tenants), GV_OK);
     }
-    request = (struct gv_admin_request){.path = "/path", .origin = "", .host = "node"};
+    request = (struct gv_admin_request){.path = "/path", .key = ""};
+    peer = "127.0.0.1:5000";
+    extra = (struct gv_header){GV_SLICE("Accept"), GV_SLICE("*/*")};
 }
 
 static void end(void)
@@ -41,9 +45,18 @@ static void end(void)
 
 static void show(const char *authorization)
 {
-    struct gv_header header = {gv_slice_text("Authorization"), gv_slice_text(authorization)};
-    gv_principal_find(&config, shared.tenants,
-                      &(struct gv_head){.headers = &header, .header_count = 1}, &request.principal);
+    struct gv_header headers[] = {{gv_slice_text("Authorization"), gv_slice_text(authorization)},
+                                  extra,
+                                  {GV_SLICE("Host"), GV_SLICE("localhost:30000")}};
+    const struct gv_head head = {.headers = headers, .header_count = 3};
+    struct gv_addr from;
+    struct gv_addr to;
+    CU_ASSERT_EQUAL(gv_addr_parse(gv_slice_text(peer), 0, &from), GV_OK);
+    CU_ASSERT_EQUAL(
+        gv_addr_parse(gv_slice_text(gv_addr_is_loopback(&from) ? peer : "10.0.0.1"), 30000, &to),
+        GV_OK);
+    gv_principal_find(&shared, &head, &request.principal);
+    gv_principal_locate(&request.principal, &head, &from, &to);
 }
 
 static bool admits(enum gv_auth_need need, const char *authorization)
@@ -75,44 +88,69 @@ static void each_key_opens_what_its_role_allows_on_each_kind_of_node(void)
 {
     const struct {
         const char *const *flags;
-        const char *models, *inference, *client, *metrics_at_data_port, *read, *change;
+        const char *models, *inference, *metrics, *read, *change;
     } rows[] = {
-        {FLAGS("--port=1"), "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY"},
-        {FLAGS(CLIENTS), "YUYUUU", "UUYUUU", "UUYUUU", "UUYUUU", "UUYUUU", "UUYUUU"},
-        {FLAGS(TENANTS), "YUUYUU", "UUUYUU", "UUUFUU", "UUUFUU", "UUUUUU", "UUUUUU"},
-        {FLAGS(CLIENTS, TENANTS), "YUYYUU", "UUYYUU", "UUYFUU", "UUYFUU", "UUYUUU", "UUYUUU"},
-        {FLAGS(ADMINS), "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "UUUUUY", "UUUUUY"},
-        {FLAGS(CLIENTS, TENANTS, USERS, ADMINS), "YUYYYY", "UUYYUU", "UUYFUU", "UUYFYY", "UUUUYY",
-         "UUUUFY"}};
+        {FLAGS("--port=1"), "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY"},
+        {FLAGS(CLIENTS), "UUYUUU", "UUYUUU", "UUUUUU", "UUUUUU", "UUUUUU"},
+        {FLAGS(TENANTS), "UUUYUU", "UUUYUU", "UUUUUU", "UUUUUU", "UUUUUU"},
+        {FLAGS(ADMINS), "YYYYYY", "YYYYYY", "UUUUUY", "UUUUUY", "UUUUUY"},
+        {FLAGS(CLIENTS, TENANTS, USERS, ADMINS), "UUYYYY", "UUYYUU", "UUUUYY", "UUUUYY", "UUUUFY"},
+        {FLAGS("--admin-access=operators"), "YYYYYY", "YYYYYY", "YYYYYY", "UUUUUU", "UUUUUU"},
+        {FLAGS("--admin-access=clients", USERS), "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY", "YYYYYY"},
+        {FLAGS("--admin-access=clients", CLIENTS, TENANTS, USERS), "UUYYYU", "UUYYUU", "UUYUYU",
+         "UUYUYU", "UUYUFU"},
+        {FLAGS("--prometheus-require-key"), "YYYYYY", "YYYYYY", "UUUUUU", "YYYYYY", "YYYYYY"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin(rows[i].flags);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_NOTHING), "YYYYYY");
-        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_NO_WRONG), rows[i].models);
+        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_ANY_KEY), rows[i].models);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_INFERENCE), rows[i].inference);
-        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_CLIENT), rows[i].client);
+        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_METRICS), rows[i].metrics);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_READ), rows[i].read);
         CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_CHANGE), rows[i].change);
-        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_METRICS), "YYYYYY");
-        request.is_from_data_port = true;
-        CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_METRICS), rows[i].metrics_at_data_port);
         end();
     }
 }
 
-static void the_admin_port_can_ask_scrapers_for_a_key(void)
+static void without_keys_only_programs_on_loopback_administer(void)
 {
-    begin(FLAGS(USERS, "--prometheus-require-key"));
-    CU_ASSERT_STRING_EQUAL(verdicts(GV_AUTH_METRICS), "UUUUYU");
-    end();
-}
-
-static void a_page_of_another_site_may_only_read_a_node_without_keys(void)
-{
-    begin(FLAGS("--port=1"));
-    request.origin = "http://other.test";
-    CU_ASSERT(admits(GV_AUTH_READ, ""));
-    CU_ASSERT_FALSE(admits(GV_AUTH_CHANGE, ""));
-    end();
+    static const struct {
+        const char *peer, *name, *value;
+        bool is_local, is_client; /* it is admitted with these values of --admin-access */
+        const char *advice;
+    } rows[] = {
+        {"127.0.0.1:1", "Host", "127.0.0.1:30000", true, true, ""},
+        {"127.8.8.8:1", "Host", "LOCALHOST", true, true, ""},
+        {"[::1]:1", "Host", "[::1]:30000", true, true, ""},
+        {"127.0.0.1:1", "Origin", "http://localhost:30000", true, true, ""},
+        {"127.0.0.1:1", "Sec-Fetch-Site", "same-origin", true, true, ""},
+        {"127.0.0.1:1", "Sec-Fetch-Site", "none", true, true, ""},
+        {"10.0.0.2:1", "Host", "127.0.0.1", false, true, "--admin-access clients"},
+        {"10.0.0.1:1", "Host", "10.0.0.1", false, true, "--admin-access clients"},
+        {"127.0.0.1:1", "X-Forwarded-For", "127.0.0.1", false, true, "--admin-access clients"},
+        {"127.0.0.1:1", "Forwarded", "for=unknown", false, true, "--admin-access clients"},
+        {"127.0.0.1:1", "Via", "1.1 gateway", false, true, "--admin-access clients"},
+        {"127.0.0.1:1", "Host", "rebound.test:30000", false, true, "as localhost"},
+        {"127.0.0.1:1", "Host", "localhost.rebound.test", false, true, "as localhost"},
+        {"127.0.0.1:1", "Host", "127.0.0.1.rebound.test", false, true, "as localhost"},
+        {"127.0.0.1:1", "Origin", "http://other.test", false, false, "a web page"},
+        {"127.0.0.1:1", "Origin", "http://localhost:8080", false, false, "a web page"},
+        {"127.0.0.1:1", "Origin", "null", false, false, "a web page"},
+        {"127.0.0.1:1", "Sec-Fetch-Site", "cross-site", false, false, "a web page"},
+        {"127.0.0.1:1", "Sec-Fetch-Site", "same-site", false, false, "a web page"},
+        {"127.0.0.1:1", "x-smg-tenant-id", "acme", false, false, "a tenant cannot"}};
+    for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
+        bool is_open = i % 2 == 1;
+        begin(FLAGS("--trust-tenant-header", "--admin-access", is_open ? "clients" : "local"));
+        peer = rows[i / 2].peer;
+        extra =
+            (struct gv_header){gv_slice_text(rows[i / 2].name), gv_slice_text(rows[i / 2].value)};
+        bool is_admitted = is_open ? rows[i / 2].is_client : rows[i / 2].is_local;
+        CU_ASSERT_EQUAL(admits(GV_AUTH_READ, ""), is_admitted);
+        CU_ASSERT_EQUAL(admits(GV_AUTH_CHANGE, ""), is_admitted);
+        GV_ASSERT_CONTAINS(response.detail, is_admitted ? "" : rows[i / 2].advice);
+        end();
+    }
 }
 
 static void an_operator_is_named_even_if_refused_and_a_refusal_says_what_is_needed(void)
@@ -125,16 +163,15 @@ static void an_operator_is_named_even_if_refused_and_a_refusal_says_what_is_need
     CU_ASSERT_FALSE(admits(GV_AUTH_READ, ""));
     CU_ASSERT_EQUAL(request.principal.operator_id.len + request.principal.operator_name.len, 0);
     CU_ASSERT_STRING_EQUAL(response.authenticate, "Bearer realm=\"control-plane\"");
-    GV_ASSERT_CONTAINS(response.detail, "a control-plane key is needed");
+    GV_ASSERT_CONTAINS(response.detail, "needs an operator's key, such as the one in operator.key");
     CU_ASSERT_FALSE(admits(GV_AUTH_READ, "Bearer wrong"));
-    CU_ASSERT_STRING_EQUAL(response.detail, "Invalid authentication token");
-    CU_ASSERT_FALSE(admits(GV_AUTH_NO_WRONG, "Bearer wrong"));
+    GV_ASSERT_CONTAINS(response.detail, "Invalid authentication token");
+    CU_ASSERT_FALSE(admits(GV_AUTH_ANY_KEY, "Bearer wrong"));
     CU_ASSERT_STRING_EQUAL(response.detail, "/path");
-    request.is_from_data_port = true;
     CU_ASSERT_FALSE(admits(GV_AUTH_METRICS, ""));
-    CU_ASSERT_STRING_EQUAL(response.detail, "/path needs 'Authorization: Bearer KEY'");
+    GV_ASSERT_CONTAINS(response.detail, "give scrapers a key of the role user");
     CU_ASSERT_FALSE(admits(GV_AUTH_METRICS, "Bearer tenant"));
-    GV_ASSERT_CONTAINS(response.detail, "they need an --api-key or the key of an operator");
+    GV_ASSERT_CONTAINS(response.detail, "a tenant cannot use it");
     end();
 }
 
@@ -150,14 +187,13 @@ static const char *shown_to(const char *authorization, const char *named_tenant)
     return patterns;
 }
 
-static void a_caller_is_shown_the_models_of_its_tenant_and_a_stranger_the_default_ones(void)
+static void a_caller_is_shown_the_models_of_its_tenant(void)
 {
     begin(FLAGS(CLIENTS, TENANTS, "--trust-tenant-header", "--tenant-models", "acme=a", "lab=l",
                 "*=d"));
     CU_ASSERT_STRING_EQUAL(shown_to("Bearer tenant", "lab"), "a,");
     CU_ASSERT_STRING_EQUAL(shown_to("Bearer client", ""), "all");
     CU_ASSERT_STRING_EQUAL(shown_to("Bearer client", "lab"), "l,");
-    CU_ASSERT_STRING_EQUAL(shown_to("", "lab"), "d,");
     end();
     begin(FLAGS("--trust-tenant-header", "--tenant-models", "lab=l", "*=d"));
     CU_ASSERT_STRING_EQUAL(shown_to("", "lab"), "l,");
@@ -166,7 +202,6 @@ static void a_caller_is_shown_the_models_of_its_tenant_and_a_stranger_the_defaul
 }
 
 GV_SUITE("admin/auth_rules", GV_CASE(each_key_opens_what_its_role_allows_on_each_kind_of_node),
-         GV_CASE(the_admin_port_can_ask_scrapers_for_a_key),
-         GV_CASE(a_page_of_another_site_may_only_read_a_node_without_keys),
+         GV_CASE(without_keys_only_programs_on_loopback_administer),
          GV_CASE(an_operator_is_named_even_if_refused_and_a_refusal_says_what_is_needed),
-         GV_CASE(a_caller_is_shown_the_models_of_its_tenant_and_a_stranger_the_default_ones))
+         GV_CASE(a_caller_is_shown_the_models_of_its_tenant))

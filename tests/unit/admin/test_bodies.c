@@ -17,7 +17,9 @@ static int send_blanks(const struct fixture *fixture, size_t len, size_t sent)
     int fd = gv_talk_connect(fixture->port);
     memset(body, ' ', sizeof body);
     GV_ASSERT_THAT(
-        dprintf(fd, "POST /workers HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", len), >, 0);
+        dprintf(fd, "POST /workers HTTP/1.1\r\nHost: localhost\r\nContent-Length: %zu\r\n\r\n",
+                len),
+        >, 0);
     CU_ASSERT_TRUE(gv_talk_send(fd, body, sent));
     return fd;
 }
@@ -131,7 +133,7 @@ static void every_path_names_what_is_wrong_with_its_json(void)
                                            {"{\"a\":\"\\é\"}", "invalid escape"}};
     struct fixture fixture;
     char path[80];
-    char *flags[] = {"--api-key", "k", NULL};
+    char *flags[] = {"--control-plane-api-keys", "1:ann:admin:k", NULL};
     set_up(&fixture, flags);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         refuses(&fixture, "POST", "/workers", cases[i][0], cases[i][1]);

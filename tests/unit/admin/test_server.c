@@ -77,7 +77,7 @@ static int send_most_of_a_body(const struct fixture *fixture, const char *reques
     static char body[BODY_BYTES];
     char head[256];
     int fd = gv_talk_connect(fixture->port);
-    snprintf(head, sizeof head, "%s HTTP/1.1\r\nHost: x\r\nContent-Length: %u\r\n\r\n",
+    snprintf(head, sizeof head, "%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %u\r\n\r\n",
              request_line, BODY_BYTES + 1);
     memset(body, ' ', sizeof body);
     CU_ASSERT_TRUE(gv_talk_send_text(fd, head));

@@ -167,10 +167,10 @@ static void a_key_with_remains_of_a_script_is_taken_with_a_warning(void)
     }
 }
 
-static void added_workers_get_the_admin_key_only_where_operators_have_keys(void)
+static void added_workers_get_the_admin_key_only_where_operators_alone_add_them(void)
 {
     struct run run;
-    load(&run, FLAGS("--api-key", "k1"), FLAGS("GRAPEVINE_WORKER_ADMIN_API_KEY=k5"));
+    load(&run, FLAGS("--admin-access", "clients"), FLAGS("GRAPEVINE_WORKER_ADMIN_API_KEY=k5"));
     CU_ASSERT_STRING_EQUAL(gv_config_worker_admin_key(&run.config, false), "k5");
     CU_ASSERT_PTR_NULL(gv_config_worker_admin_key(&run.config, true));
     done(&run);
@@ -180,7 +180,7 @@ static void added_workers_get_the_admin_key_only_where_operators_have_keys(void)
     done(&run);
 }
 
-GV_SUITE("config/key", GV_CASE(added_workers_get_the_admin_key_only_where_operators_have_keys),
+GV_SUITE("config/key", GV_CASE(added_workers_get_the_admin_key_only_where_operators_alone_add_them),
          GV_CASE(a_configuration_printed_by_an_older_version_gets_a_warning),
          GV_CASE(a_mistake_in_a_key_file_is_named_with_its_line),
          GV_CASE(an_operator_may_have_a_name_in_any_script),

@@ -5,13 +5,17 @@
  * arrived, and check it against the rule of the route before the request causes any work. No other
  * code grants access by a key. Pure.
  *
- * With --control-plane-api-keys only these keys open the admin API: every role may read, and only
- * admins may change anything. Without them the keys of clients (--api-key) may do both, and those
- * of tenants neither. A node without any keys admits every request.
+ * The keys of clients and tenants open inference, and those of operators the admin API: every role
+ * may read, and only admins may change anything. --admin-access says who else may use that API.
+ *
+ * A key never takes away what its holder would get without it. That is why callers on loopback
+ * administer only a node without any configured key: otherwise a client would just leave its key
+ * out. A web page can send requests from its visitor's host, and so never counts as that host.
  */
 #ifndef GV_PROXY_PRINCIPAL_H
 #define GV_PROXY_PRINCIPAL_H
 
+#include "grapevine/base/addr.h"
 #include "grapevine/http/head.h"
 #include "grapevine/proxy/tenants.h"
 
@@ -21,13 +25,25 @@ enum gv_role {
     GV_ROLE_TENANT,
     GV_ROLE_CLIENT,
     GV_ROLE_USER, /* an operator who may only read */
-    GV_ROLE_ADMIN
+    GV_ROLE_ADMIN,
+    GV_ROLE_NODE /* another node of the cluster, which has signed this very request */
+};
+
+/* Where a request is from. It matters only to the admin API, and only without an operator's key. */
+enum gv_origin {
+    GV_FROM_NETWORK = 0, /* another host, or a proxy on this one */
+    GV_FROM_LOOPBACK,
+    GV_FROM_LOOPBACK_BY_NAME, /* its Host is a name, which anybody may point at loopback */
+    GV_FROM_PAGE              /* a web page that may be another site's */
 };
 
 /* A principal outlasts a reload, which frees the table of keys but no configuration. */
 struct gv_principal {
     enum gv_role role;
-    bool needs_no_key;                          /* the node has no keys for tenants or clients */
+    bool needs_no_key;     /* the node has no keys for tenants or clients */
+    bool is_named_tenant;  /* a trusted header makes it a tenant */
+    enum gv_origin origin; /* set by gv_principal_locate(), as the next one */
+    struct gv_addr local;  /* the address that a caller on this host has reached; otherwise unset */
     struct gv_tenant tenant;                    /* meaningful for GV_ROLE_TENANT */
     char key_name[GV_API_KEY_NAME_MAX];         /* of a tenant or client; otherwise "" */
     struct gv_slice operator_id, operator_name; /* borrowed from a configuration; may be empty */
@@ -36,11 +52,11 @@ struct gv_principal {
 /* Who may call a route. */
 enum gv_auth_need {
     GV_AUTH_NOTHING = 0, /* probes and static files */
-    GV_AUTH_NO_WRONG,  /* no key is needed, but a wrong one is refused: clients test theirs here */
-    GV_AUTH_INFERENCE, /* tenants and clients */
-    GV_AUTH_CLIENT,    /* only clients, since the path of an engine is not known to be harmless */
-    /* Clients and operators, since metrics name all tenants. The admin port asks for a key only
-     * with --prometheus-require-key, because scrapers have none by default. */
+    GV_AUTH_ANY_KEY,     /* all who may send inference requests, and operators */
+    GV_AUTH_INFERENCE,   /* tenants and clients */
+    GV_AUTH_CLIENT,      /* only clients, since the path of an engine is not known to be harmless */
+    /* The admin API begins here. Metrics are read as the rest of it is, and also by anybody while
+     * the node has no configured key. */
     GV_AUTH_METRICS,
     GV_AUTH_READ,
     GV_AUTH_CHANGE
@@ -69,9 +85,19 @@ enum gv_clearance {
 /** The key that a request shows, borrowed from `head`. Empty: it shows none. */
 struct gv_slice gv_principal_key(const struct gv_head *head);
 
-/** `tenants` has the keys of `config`, or is NULL if that has none for tenants or clients. */
-void gv_principal_find(const struct gv_config *config, const struct gv_tenants *tenants,
-                       const struct gv_head *head, struct gv_principal *principal);
+struct gv_proxy_shared;
+
+void gv_principal_find(const struct gv_proxy_shared *shared, const struct gv_head *head,
+                       struct gv_principal *principal);
+
+/** For a route of the admin API: note where the request is from, by the ends of its connection. */
+void gv_principal_locate(struct gv_principal *principal, const struct gv_head *head,
+                         const struct gv_addr *peer, const struct gv_addr *local);
+
+static inline bool gv_auth_is_admin(enum gv_auth_need need)
+{
+    return need >= GV_AUTH_METRICS;
+}
 
 /** Has the request no key that this node knows? */
 static inline bool gv_principal_is_stranger(const struct gv_principal *principal)
@@ -79,17 +105,10 @@ static inline bool gv_principal_is_stranger(const struct gv_principal *principal
     return principal->role == GV_ROLE_ANONYMOUS || principal->role == GV_ROLE_UNKNOWN;
 }
 
-/** Is the principal trusted to name a tenant in a header? */
-static inline bool gv_principal_is_trusted(const struct gv_principal *principal)
-{
-    return principal->needs_no_key || !gv_principal_is_stranger(principal);
-}
-
-/** Is `key` an operator's? */
+/** Is `key` an operator's, or one that a node has made? */
 bool gv_principal_is_operator_key(const struct gv_config *config, struct gv_slice key);
 
 enum gv_clearance gv_principal_check(const struct gv_config *config,
-                                     const struct gv_principal *principal, enum gv_auth_need need,
-                                     bool is_at_data_port);
+                                     const struct gv_principal *principal, enum gv_auth_need need);
 
 #endif

@@ -42,7 +42,7 @@ function showNoAnswer(what) {
 }
 
 function showLogin() {
-  showVerdict(key ? 'bad' : 'neutral', 'Key needed', key ? 'This key was not accepted.' : 'This node has API keys.');
+  showVerdict(key ? 'bad' : 'neutral', 'Key needed', key ? 'This key was not accepted.' : 'This node needs the key of an operator.');
   byId('cluster').hidden = byId('pause').hidden = true;
   byId('login').hidden = false;
   byId('key').focus();

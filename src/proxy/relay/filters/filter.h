@@ -18,6 +18,7 @@
 
 /* All filters, in the order in which an answer passes through them. */
 #define GV_FILTER_LIST(X)                                                                          \
+    X(masked_key)                                                                                  \
     X(stored_id)                                                                                   \
     X(cached_tokens)                                                                               \
     X(cached_parts)                                                                                \
