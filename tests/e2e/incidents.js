@@ -114,7 +114,7 @@ export const INCIDENTS = {
       scene.agents(nodes, { count: 2, change: (request, { tenant }) => tenant === 'birch' && Object.assign(request, { model: 'retired' }) });
       return { node: nodes[0], culprit: 'tenant birch' };
     },
-    verdict: 'warning', title: /are rejected: an engine does not know their model/, evidence: /status 404/, remedy: /--model-alias/,
+    verdict: 'warning', title: /are rejected: no worker serves their model/, evidence: /status 404/, remedy: /--model-alias/,
   },
   timestamp: {
     stage: withOddTenant('cedar', stamp, { count: 12, bytes: 24000, pauseMs: 1500 }),

@@ -129,7 +129,7 @@ describe('Kubernetes', { concurrency: 8 }, () => {
     api.set('large', undefined);
     await expectWorkers(node, [a]);
     for (const model of ['large', 'large:adapter']) assert.equal((await sendChat(node, 'hello', { model })).status, 503);
-    assert.equal((await sendChat(node, 'hello', { model: 'another-name' })).status, 200);
+    assert.equal((await sendChat(node, 'hello', { model: 'another-name' })).status, 404);
     await awaitMetric(node, 'gv_model_workers_ready{pool="regular",model="large"} 0\n');
 
     api.set('large', podOf(large));
@@ -157,7 +157,7 @@ describe('Kubernetes', { concurrency: 8 }, () => {
     replaceFile(path, 'model_memory_secs: 0.1\n');
     first.child.kill('SIGHUP');
     await until('the gauge to go', async () => !(await hasGauge()));
-    assert.equal((await sendChat(later, 'hello', { model: 'large' })).status, 200);
+    assert.equal((await sendChat(later, 'hello', { model: 'large' })).status, 404);
   });
 
   it('an overloaded API gets no request before its Retry-After, and no new list', async (t) => {

@@ -45,7 +45,7 @@ const CHANGES = [
 ];
 
 // The fallback of the model "own" is "cloud": a provider's, or with `isOwn` an engine's. `cloud.answer` can be replaced.
-async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1, remote = 'cloud' } = {}) {
+async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1, remote = 'cloud', owner } = {}) {
   let stopEngine;
   const lifetime = { after: (stop) => { stopEngine = stop; t.after(stop); } };
   const startOwn = () => startOwnEngine(lifetime, 'own', ({ body }, response) => {
@@ -53,10 +53,10 @@ async function startOverflowing(t, { flags = [], isOwn = false, limitSecs = 0.1,
     else if (body.includes(OF_OPENAI)) sendJson(response, 400, { error: { message: 'Encrypted content is not supported.', param: 'input', code: 400 } });
     else if (body.includes('costly')) sendJson(response, 200, { model: 'own', usage: { prompt_tokens: 2, completion_tokens: 2000000 } });
     else if (!body.includes('blocker')) sendJson(response, 200, { model: 'own' });
-  });
+  }, 0, owner);
   let engine = await startOwn();
   const cloud = { count: 0, answer: (response) => sendJson(response, 200, { model: 'cloud' }) };
-  const { url } = await startOwnEngine(t, 'cloud', (_, response) => { cloud.count += 1; cloud.answer(response); });
+  const { url } = await startOwnEngine(t, 'cloud', (_, response) => { cloud.count += 1; cloud.answer(response); }, 0, owner);
   const all = ['--worker-urls', engine.url, ...(isOwn ? [url] : ['--provider', `p=${url}`, '--provider-api', 'p=openai', 'p=anthropic',
     '--provider-model', `cloud=p:${remote}`, '--allow-providers-without-tenant']),
   '--model-fallback', 'own=cloud', '--model-fallback-wait-secs', String(limitSecs), '--swap-share', '0.01', ...flags];
@@ -170,7 +170,7 @@ describe('overflow', { concurrency: 2 }, () => {
   });
 
   test('recognises a session with an adapter whose first turn is shorter than a block', async (t) => {
-    const { expect, turn } = await startOverflowing(t, { isOwn: true });
+    const { expect, turn } = await startOverflowing(t, { isOwn: true, owner: 'sglang' });
     const one = { ...session(), turns: ['poison'], change: (body) => ({ ...body, model: 'own:tuned' }) };
     assert.match(await turn(one), /^cloud/);
     await expect(one, 'own', 'returned');

@@ -17,14 +17,15 @@ export const answerProbe = (request, response, model) => {
   else response.writeHead(request.url === '/health' ? 200 : 404).end();
 };
 
-// `answer` gets each POST with its whole `body`. `context` is the context length that it lists; 0: none.
-export const startOwnEngine = async (t, model, answer, context = 0) => {
+// `answer` gets each POST with its whole `body`. `context` is the context length that it lists; 0: none. `owner` can make
+// it an engine of a known kind.
+export const startOwnEngine = async (t, model, answer, context = 0, owner = undefined) => {
   const url = await listen(t, async (request, response) => {
     if (request.method === 'POST') {
       const pieces = await request.toArray().catch(() => null);
       if (pieces) answer(Object.assign(request, { body: Buffer.concat(pieces) }), response);
     } else {
-      answerProbe(request, response, { id: model, max_model_len: context || undefined });
+      answerProbe(request, response, { id: model, max_model_len: context || undefined, owned_by: owner });
     }
   });
   return { url };

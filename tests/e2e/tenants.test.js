@@ -15,7 +15,7 @@ const wholeFile = { after };
 const engine = await startEngine(wholeFile, '--prefill-tps', '0', '--decode-ms', '0');
 const flagsOf = (name) => ['--worker-urls', engine.url, ...sharedKey('sesame'), '--log-json', '--access-log', `${folder}/${name}.log`,
   '--tenant-api-keys', 'acme@old:sk-old', '--tenant-api-keys', 'acme@new:sk-new', '--tenant-api-keys', 'beta@ci:sk-beta',
-  '--trust-tenant-header', '--tenant-token-limit', 'poor=100', 'beta=900000', '--tenant-metrics-max', SERIES];
+  '--model-alias', 'made-up-*=mock-model', '--trust-tenant-header', '--tenant-token-limit', 'poor=100', 'beta=900000', '--tenant-metrics-max', SERIES];
 const [a, b, c] = await startReadyCluster(wholeFile, 3, flagsOf);
 const nodes = { a, b, c };
 const at = (...words) => vinectlAt(a, ...words);
@@ -45,7 +45,7 @@ test('vinectl and the metrics have the sums of the access logs', async () => {
     for (const [j, key] of ['sk-old', 'sk-new', 'sk-beta', 'sesame'].entries()) {
       assert.equal(await send(node, key, { content: 'vine '.repeat(200 * (4 - j) + i), stream: (i + j) % 2 === 0 }), 200);
     }
-    assert.equal(await send(node, 'sk-new', { model: `made-up-${i}` }), 200); // it goes to the only model
+    assert.equal(await send(node, 'sk-new', { model: `made-up-${i}` }), 200); // an alias leads it to the model
   }
   assert.equal(await send(a, 'sesame', { tenant: 'poor' }), 200);
   assert.equal(await send(a, 'sesame', { tenant: 'poor' }), 429);

@@ -16,12 +16,14 @@ from suite.clients import Launcher, make_empty
 from suite.cluster import ROUTER_COUNT, Cluster, expect, running_cluster
 from suite.history import calls_in, history_of
 from suite.nginx import running_nginx
-from suite.page import KEY
+from suite.page import KEY, wildcard_alias
 from suite.run import Run, run_task
 from suite.sessions import check_sessions
 
 REASON = "(reason: off)"  # in the router's error event
 ALIAS = "my-alias"
+CLAUDES_OWN_MODEL = "unset ANTHROPIC_MODEL " + " ".join(f"ANTHROPIC_DEFAULT_{size}_MODEL" for size in ("OPUS", "SONNET", "HAIKU"))
+CODEXS_OWN_MODEL = """sed -i 's/^model = .*/model = "gpt-oss-120b"/' ~/.codex/config.toml"""
 
 
 @dataclass
@@ -102,13 +104,13 @@ def behind_nginx(subject: Subject) -> str:
 
 
 def not_continued(subject: Subject) -> str:
-    """The stream ends with the router's error event. The client asks again, or shows the event's message."""
+    """The stream ends with the router's error event and an abort. The client asks again, or shows the event's message."""
     run = run_task(subject.launcher, subject.cluster_without_continuation, {"at": "reasoning"})
     expect_equal("breaks, and streams that were continued", (1, 0), (run.engines["broken"], run.counts["continued"]))
     answer = run.turns[task.BROKEN_TURN].answer
     expect(
-        REASON.encode() in answer and answer.endswith(b"0\r\n\r\n"),
-        f"the stream has no error event or no end: {answer[-300:]!r}",
+        REASON.encode() in answer and not answer.endswith(b"\r\n0\r\n\r\n"),
+        f"the stream has no error event, or has ended in good order: {answer[-300:]!r}",
     )
     if run.ending.has_succeeded:
         expect_task_done(run)
@@ -168,6 +170,22 @@ def reasoning_behind_alias(subject: Subject) -> str:
     expect_equal("the model", ALIAS, last["model"])
     expect_in_history(run, history_of(last), "reasoning")
     return "keeps its reasoning"
+
+
+def other_name_needs_the_alias(setup: str) -> Callable[[Subject], str]:
+    """`setup` makes the client ask for a model of its maker. The alias is the one in the manual."""
+
+    def check(subject: Subject) -> str:
+        run = run_task(subject.launcher, subject.cluster, setup=setup)
+        expect(not run.ending.has_succeeded, "a model that nobody serves has done the task")
+        expect_equal("responses of engines", [], run.engines["answers"])
+        expect(any(b"--model-alias" in each.answer for each in run.exchanges), "no refusal names the alias")
+        flags = ["--model-alias", wildcard_alias()]
+        with running_cluster(subject.cluster.programs, subject.launcher.folder / "cluster", flags) as cluster:
+            expect_no_retry(run_task(subject.launcher, cluster, setup=setup), 0)
+        return "is refused, and served through the alias"
+
+    return check
 
 
 def refusal_is_shown(subject: Subject) -> str:
@@ -231,6 +249,8 @@ PECULIARITIES = [
     Case("zstd", zstd_bodies, "Codex"),
     Case("thread", thread_is_refused, "Anthropic's tool runner"),
     Case("behind an alias", reasoning_behind_alias, "Claude Code"),
+    Case("its own model", other_name_needs_the_alias(CLAUDES_OWN_MODEL), "Claude Code"),
+    Case("its own model", other_name_needs_the_alias(CODEXS_OWN_MODEL), "Codex"),
     Case("sessions", sessions, "Claude Code"),
     Case("sessions", sessions, "Codex"),
     Case("a refusal", refusal_is_shown, "Vercel's AI SDK, Messages"),

@@ -30,6 +30,14 @@ def blocks_of(heading: str, port: int) -> list[Block]:
     return [Block(language, file or None, text.replace(ADDRESS, address)) for file, language, text in found]
 
 
+def wildcard_alias() -> str:
+    """The value of --model-alias that gives all names to one model."""
+    found = re.search(r"`--model-alias '(\*=[^']+)'`", (DOCS / PAGES[0]).read_text(encoding="utf-8"))
+    if not found:
+        raise LookupError(f"{PAGES[0]} has no wildcard alias")
+    return found[1]
+
+
 def code_of(heading: str, language: str, port: int, numbers: tuple[int, ...] = ()) -> str:
     """The blocks of one language: those with these numbers, counted from 0, or else all."""
     texts = [block.text for block in blocks_of(heading, port) if block.language == language]
