@@ -22,7 +22,9 @@ from suite.sessions import check_sessions
 
 REASON = "(reason: off)"  # in the router's error event
 ALIAS = "my-alias"
-CLAUDES_OWN_MODEL = "unset ANTHROPIC_MODEL " + " ".join(f"ANTHROPIC_DEFAULT_{size}_MODEL" for size in ("OPUS", "SONNET", "HAIKU"))
+CLAUDES_OWN_MODEL = "unset ANTHROPIC_MODEL " + " ".join(
+    f"ANTHROPIC_DEFAULT_{size}_MODEL" for size in ("OPUS", "SONNET", "HAIKU")
+)
 CODEXS_OWN_MODEL = """sed -i 's/^model = .*/model = "gpt-oss-120b"/' ~/.codex/config.toml"""
 
 

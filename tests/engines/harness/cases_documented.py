@@ -75,6 +75,8 @@ def refusal(request: Request, *, is_tenant: bool) -> int | None:
         return 405
     if request.path in CLOSED or (is_tenant and request.path in NOT_FOR_TENANTS):
         return 403
+    if request in documented.OTHER_NAMES:
+        return 404
     return 401 if is_tenant and request.path in BROADCAST else None
 
 

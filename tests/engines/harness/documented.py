@@ -111,7 +111,9 @@ BEYOND_OLLAMA = [
 EMBEDDINGS = post("/v1/embeddings", NAMED | {"input": TEXT}, {}, {"input": TEXTS}, {"encoding_format": "base64"})
 EMBEDDED_IDS = post("/v1/embeddings", NAMED, {"input": IDS}, {"input": [IDS, IDS]})
 # The examples of SGLang and llama.cpp name any model, since these engines serve theirs under all names.
-ANY_NAME = post(CHATS, CHAT, {"model": "default"}, {"model": "gpt-3.5-turbo"}, {"model": ""})
+# Some engines respond to these with their own model. A node refuses them.
+OTHER_NAMES = post(CHATS, CHAT, {"model": "default"}, {"model": "gpt-3.5-turbo"})
+ANY_NAME = [*OTHER_NAMES, *post(CHATS, CHAT, {"model": ""})]
 
 VLLM = [
     *OPENAI,
