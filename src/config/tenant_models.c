@@ -49,7 +49,10 @@ static const struct gv_tenant_allowlist *find_row(const struct gv_config *config
 struct gv_allowlist gv_allowlist_default(const struct gv_config *config)
 {
     const struct gv_tenant_allowlist *row = find_row(config, gv_slice_text(GV_LIMIT_DEFAULT));
-    return row != NULL ? row->list : (struct gv_allowlist){.restricts_engines = false};
+    bool has_lists = config->allowlist_count > 0;
+    return row != NULL
+               ? row->list
+               : (struct gv_allowlist){.restricts_engines = has_lists, .is_missing = has_lists};
 }
 
 struct gv_allowlist gv_allowlist_of(const struct gv_config *config, struct gv_slice tenant)
@@ -277,6 +280,27 @@ static bool review_row(struct gv_loading *loading, const struct gv_tenant_allowl
     return has_only_providers;
 }
 
+static void review_unlisted(struct gv_loading *loading)
+{
+    const struct gv_config *config = loading->config;
+    char name[GV_TENANT_NAME_MAX];
+    struct gv_slice key;
+    for (size_t i = 0; i < config->tenant_api_keys.count; i++) {
+        if (gv_tenant_key_parse(config->tenant_api_keys.items[i], name, &key) &&
+            find_row(config, gv_slice_text(name)) == NULL) {
+            gv_config_notice(loading,
+                             "WARNING: --tenant-models: tenant '%s' has no list, and so no model; "
+                             "add %s=MODEL, or '*=MODEL' for all such tenants",
+                             name, name);
+            return;
+        }
+    }
+    if (gv_tenant_can_be_named(config)) {
+        gv_config_notice(loading, "--tenant-models: a tenant without a list gets no model; "
+                                  "'*=MODEL' gives such tenants a list");
+    }
+}
+
 /* One message of each sort is enough where thousands of lists come from one template. */
 static void review(struct gv_loading *loading)
 {
@@ -285,20 +309,17 @@ static void review(struct gv_loading *loading)
     struct defined_names aliases = sort_names(loading, &config->model_aliases);
     bool has_warned = false;
     bool is_misspelt = false;
-    bool restricts = false;
     for (size_t i = 0; i < config->allowlist_count; i++) {
         is_misspelt = is_misspelt || review_spelling(loading, &config->allowlists[i], &provided);
         has_warned = has_warned || review_row(loading, &config->allowlists[i], &provided, &aliases);
-        restricts = restricts || config->allowlists[i].list.restricts_engines;
     }
     gv_mem_free(GV_MEM_GENERAL, provided.names);
     gv_mem_free(GV_MEM_GENERAL, aliases.names);
     if (config->tenant_api_keys.count == 0 && !config->trust_tenant_header) {
         gv_config_notice(loading, "WARNING: --tenant-models restricts nobody, since no caller is a "
                                   "tenant. Give each caller a key by --tenant-api-keys NAME:KEY");
-    } else if (restricts && find_row(config, gv_slice_text(GV_LIMIT_DEFAULT)) == NULL) {
-        gv_config_notice(loading, "--tenant-models: a tenant without a list may use every model of "
-                                  "the engines; '*=MODEL' gives such tenants a list");
+    } else if (gv_allowlist_default(config).is_missing) {
+        review_unlisted(loading);
     }
 }
 

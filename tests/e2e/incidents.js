@@ -188,7 +188,7 @@ export const INCIDENTS = {
     stage: async (scene) => {
       const [provider] = await scene.engines('--worker-api-key theirs');
       const nodes = await scene.nodes(await scene.engines(),
-        ['--provider', `paid=${provider}/v1`, '--provider-model', 'cloud=paid:mock-model', '--tenant-models', 'birch=*,cloud']);
+        ['--provider', `paid=${provider}/v1`, '--provider-model', 'cloud=paid:mock-model', '--tenant-models', 'birch=*,cloud', '*=*']);
       scene.agents(nodes, { change: (request, { tenant }) => tenant === 'birch' && Object.assign(request, { model: 'cloud' }) });
       return { node: nodes[0], culprit: 'Provider paid' };
     },

@@ -142,7 +142,7 @@ scenario('one is cut off: requests that wait there come home, and it is used aga
 test('tenant and class are taken only from a trusted peer, whose requests never leave again', async (t) => {
   const [third, log] = [await startProvider(t), makeFile('')];
   const far = await startNodeFor(t, [await startEngine(t, '--speed', '0')], ...flagsFor(third.url), ...sharedKey(OPERATOR_KEY),
-    '--tenant-api-keys', 'friend:key-friend', 'other:key-other', '--trusted-peers', 'friend', '--tenant-models', 'acme=*,cloud', 'other=*,cloud',
+    '--tenant-api-keys', 'friend:key-friend', 'other:key-other', '--trusted-peers', 'friend', '--tenant-models', 'acme=*,cloud', 'other=*,cloud', '*=*',
     '--model-alias', 'theirs=cloud', '--model-fallback', 'cloud=mock-model', '--tenant-rate-limit', 'slow=0.001', '--log-json', '--access-log', log);
   for (const [owner, api, tenant] of [['friend', 'grapevine', 'acme'], ['other', 'grapevine', 'other'], ['other', 'openai', 'other']]) {
     const near = await startNodeFor(t, [], ...flagsFor(far.url, `key-${owner}`), '--provider-api', `p=${api}`, '--trust-tenant-header',

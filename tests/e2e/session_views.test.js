@@ -110,7 +110,7 @@ test('a session is one row with the sums of its access lines, whatever its API, 
 test('a session counts once in each state, while its turns change nodes', async (t) => {
   const [engine, provider] = [await startEngine(t, '--prefill-tps', '0', '--capacity-tokens', '4000000'), await startProvider(t)];
   const nodes = await startReadyCluster(t, 3, ['--worker-urls', engine.url, ...TENANTS, ...flagsFor(provider.url),
-    '--tenant-models', 'away=cloud', '--worker-wait-secs', '600']);
+    '--tenant-models', 'away=cloud', '*=*', '--worker-wait-secs', '600']);
   const [own, away] = [{ tenant: 'own' }, { tenant: 'away', members: { model: 'cloud' } }];
   for (const turn of [0, 1]) {
     await sendTurn(nodes[turn], own, turn);
@@ -219,7 +219,7 @@ test('a flood of single requests leaves the long sessions in the list', async (t
 test('the metric does not count a session at several nodes once routing has forgotten it', async (t) => {
   const [engine, provider] = [await startFast(t), await startProvider(t)];
   const nodes = await startReadyCluster(t, 2, ['--worker-urls', engine.url, ...TENANTS, ...flagsFor(provider.url),
-    '--tenant-models', 'away=cloud', '--session-memory-bytes', '64KiB']);
+    '--tenant-models', 'away=cloud', '*=*', '--session-memory-bytes', '64KiB']);
   for (const turn of [0, 1]) {
     await sendTurn(nodes[turn], { tenant: 'away', members: { model: 'cloud' } }, turn);
     await awaitGossip(nodes);

@@ -45,7 +45,7 @@ NAMES = "--model-alias alias=good --model-fallback absent=good"
 TARGET = "--ttft-target-secs 60"  # only the requests that fail miss it
 PROVIDER = (
     "--provider paid=http://127.0.0.1:8000/v1 --provider-model cloud=paid:good --provider-token-limit paid=5000 "
-    "--tenant-models modest=*,cloud"
+    "--tenant-models modest=*,cloud *=*"
 )
 Results = dict[str, bool]
 history: list[dict[str, str]] = []  # of the one session at the model "wasted"

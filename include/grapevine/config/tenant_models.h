@@ -1,8 +1,8 @@
 /*
  * tenant_models.h - the models that --tenant-models gives to a caller.
  *
- * A tenant has its own list, or else the default list, or else none and may then use every model of
- * the engines. proxy/access/model_access.h applies a list to requests. Pure.
+ * A tenant has its own list, or else the default list. With neither it may use no model, unless
+ * nobody has a list. proxy/access/model_access.h applies a list to requests. Pure.
  */
 #ifndef GV_CONFIG_TENANT_MODELS_H
 #define GV_CONFIG_TENANT_MODELS_H
@@ -16,6 +16,7 @@ struct gv_allowlist {
     struct gv_slice patterns;
     bool restricts_engines; /* false: every model of the engines is allowed */
     bool is_own;            /* the list was written for this tenant, and is not the default */
+    bool is_missing;        /* others have lists, and the tenant has none */
     bool has_all_providers; /* by --allow-providers-without-tenant */
 };
 

@@ -192,8 +192,11 @@ bool gv_model_guard_is_ambiguous(const struct gv_request *request)
 void gv_model_guard_word_refusal(struct gv_request *request)
 {
     struct gv_allowlist list = gv_model_guard_list(request);
-    if (list.restricts_engines ||
-        (request->proxy->shared->config->providers != NULL && !list.has_all_providers)) {
+    if (list.is_missing) {
+        gv_request_set_detail(request, "your tenant has no list of models; an operator adds one "
+                                       "with --tenant-models TENANT=MODEL");
+    } else if (list.restricts_engines ||
+               (request->proxy->shared->config->providers != NULL && !list.has_all_providers)) {
         gv_request_set_detail(request, GV_MODEL_ACCESS_DETAIL);
     }
 }

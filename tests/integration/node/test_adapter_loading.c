@@ -200,7 +200,7 @@ static void a_tenant_reaches_no_adapter_by_a_path_through_its_own(void)
     };
     gv_world_start_with(&world, 1, ARGS(VLLM, "--model", "m", "--lora-resolver", "acme-"),
                         ARGS(NODE, "--tenant-api-keys", "acme:key", "lab:other", "--tenant-models",
-                             "acme=m,acme-*"));
+                             "acme=m,acme-*", "lab=*"));
     CU_ASSERT_EQUAL(ask_as("key", paths[0], "\"model\":\"acme-sql\""), 200);
     for (int is_listed = 0; is_listed <= 1; is_listed++) {
         for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {

@@ -159,7 +159,7 @@ static void tenants_lists_and_limits_hold_for_every_spelling(void)
                                        "\"model\":\"m\",\"lora_path\":[\"lora-0\",\"lora-1\"]"};
     gv_world_start_with(&world, 1, ARGS(SGLANG, "--adapters", "2"),
                         ARGS("--tenant-api-keys", "own:own", "base:base", "other:other",
-                             "only:only", "--tenant-models", "other=m,lora-0", "only=lora-1",
+                             "only:only", "--tenant-models", "other=m,lora-0", "only=lora-1", "*=*",
                              "--tenant-token-limit", "own:lora-1=1", "base:m=1"));
     CU_ASSERT_EQUAL(ask_as("own", COMPLETIONS, SUFFIX).status, 200);
     CU_ASSERT_EQUAL(ask_as("base", COMPLETIONS, BARE).status, 200);

@@ -105,7 +105,7 @@ static void a_malformed_list_is_refused(void)
 {
     char longest[2 + GV_WORKER_MODEL_MAX + 1] = "a=";
     memset(longest + 2, 'm', GV_WORKER_MODEL_MAX - 1);
-    starts_with_message(FLAGS(LISTS, longest), "a tenant without a list may use every model");
+    starts_with_message(FLAGS(LISTS, longest), "a tenant without a list gets no model");
     longest[sizeof longest - 2] = 'm';
     const char *const bad[] = {"a", "=m", "a*=m", "a=*m", "a=m=n", "a=m n", "a=,m", longest};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {

@@ -28,13 +28,13 @@ static bool may_get_it(const char *url)
     return gv_model_guard_allows(request, worker_at(url));
 }
 
-static void a_named_model_must_be_in_the_list_of_a_tenant_that_has_one(void)
+static void a_named_model_must_be_in_the_list_of_its_tenant(void)
 {
     begin_with_workers();
     CU_ASSERT(passes("acme", CHAT, "a"));
     CU_ASSERT(may_get_it("http://b")); /* The model settles its workers. */
     CU_ASSERT_FALSE(passes("acme", CHAT, "b"));
-    CU_ASSERT(passes("unlisted", CHAT, "b"));
+    CU_ASSERT_FALSE(passes("unlisted", CHAT, "b"));
     CU_ASSERT(passes(NULL, CHAT, "b"));
     make_call(&call, "acme", CHAT, "a");
     request->plan.whole_name = (char[]){"a:secret"};
@@ -161,7 +161,7 @@ static void every_field_that_can_choose_a_model_is_checked(void)
                 {"acme", "a", "{\"lora_path\":\"secret\"}", false},
                 {"wide", "a", "{\"lora_path\":\"secret\"}", false},
                 {"wide", "a", "{\"lora_path\":\"adapter\"}", true},
-                {"unlisted", "a", "{\"lora_path\":\"secret\"}", true}};
+                {"unlisted", "a", "{\"lora_path\":\"secret\"}", false}};
     begin_with_workers();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         make_call(&call, rows[i].tenant, CHAT, rows[i].model);
@@ -334,7 +334,7 @@ static bool hides_models(const char *const *flags, const char *tenant)
 
 static void a_refusal_does_not_tell_a_hidden_model_from_an_unknown_one(void)
 {
-    const char *const *restricted = LIST("--tenant-models", "acme=a");
+    const char *const *restricted = LIST("--tenant-models", "acme=a", "other=*");
     const char *const *provided = LIST("--provider", "p=https://p.test", "--provider-model",
                                        "paid=p:theirs", "--allow-providers-without-tenant");
     CU_ASSERT(hides_models(restricted, "acme"));
@@ -343,7 +343,7 @@ static void a_refusal_does_not_tell_a_hidden_model_from_an_unknown_one(void)
     CU_ASSERT_FALSE(hides_models(provided, NULL));
 }
 
-GV_SUITE("proxy/model_guard", GV_CASE(a_named_model_must_be_in_the_list_of_a_tenant_that_has_one),
+GV_SUITE("proxy/model_guard", GV_CASE(a_named_model_must_be_in_the_list_of_its_tenant),
          GV_CASE(a_prompt_leaves_only_for_a_provider_that_the_tenant_was_given),
          GV_CASE(a_request_without_a_model_goes_to_workers_whose_first_model_is_allowed),
          GV_CASE(a_worker_shows_its_models_only_to_a_tenant_that_may_use_them_all),
