@@ -58,6 +58,42 @@ const struct gv_tenant_terms *gv_terms_find(const struct gv_config *config, stru
                    sizeof *config->tenant_terms, by_name);
 }
 
+/* The group in an item "*=GROUP"; NULL: the item has another form. */
+static const char *default_group_in(const char *item)
+{
+    return item[0] == '*' && item[1] == '=' ? item + 2 : NULL;
+}
+
+static const char *default_group(const struct gv_config *config)
+{
+    const char *group = NULL;
+    for (size_t i = 0; i < config->tenant_cache_groups.count && group == NULL; i++) {
+        group = default_group_in(config->tenant_cache_groups.items[i]);
+    }
+    return group != NULL ? group : "";
+}
+
+struct gv_slice gv_terms_cache_group(const struct gv_config *config, struct gv_slice tenant)
+{
+    const struct gv_tenant_terms *terms = gv_terms_find(config, tenant);
+    bool has_own = terms != NULL && terms->cache_group[0] != '\0';
+    return gv_slice_text(has_own ? terms->cache_group : default_group(config));
+}
+
+bool gv_terms_shares_id(const struct gv_config *config, struct gv_slice id)
+{
+    for (size_t i = 0; i < config->tenant_shared_ids.count; i++) {
+        struct gv_slice item = gv_slice_text(config->tenant_shared_ids.items[i]);
+        bool is_prefix = item.data[item.len - 1] == '*';
+        item.len -= is_prefix ? 1 : 0;
+        if (gv_slice_equal(item,
+                           is_prefix && id.len > item.len ? gv_slice_of(id.data, item.len) : id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- checks ---- */
 
 static bool read_weight(const char *text, struct gv_tenant_terms *terms, bool *was_given)
@@ -98,12 +134,20 @@ static bool read_target(const char *text, struct gv_tenant_terms *terms, bool *w
     return is_read;
 }
 
+static bool read_group(const char *text, struct gv_tenant_terms *terms, bool *was_given)
+{
+    *was_given = terms->cache_group[0] != '\0';
+    return text[0] != '\0' && strpbrk(text, ",= *") == NULL &&
+           gv_slice_copy_text(gv_slice_text(text), terms->cache_group, sizeof terms->cache_group);
+}
+
 /* An option that gives one of the terms. */
 struct column {
     const char *flag;
     const struct gv_config_list *list;
     bool (*read)(const char *text, struct gv_tenant_terms *terms, bool *was_given);
     const char *form;
+    struct gv_tenant_terms *others; /* receives the item "*=VALUE"; NULL: there may be none */
 };
 
 /* Make one row for each tenant that the columns name, sorted; the table has room for all items. */
@@ -135,14 +179,16 @@ static struct gv_tenant_terms *open_terms(struct gv_config *config, const char *
 static void read_item(struct gv_loading *loading, const struct column *column, const char *item)
 {
     struct gv_config *config = loading->config;
-    char name[GV_TENANT_NAME_MAX];
+    char name[GV_TENANT_NAME_MAX] = "*";
     bool was_given = false;
-    const char *text = gv_tenant_split(item, '=', name);
-    if (text == NULL || !column->read(text, open_terms(config, name), &was_given)) {
+    bool is_default = column->others != NULL && default_group_in(item) != NULL;
+    const char *text = is_default ? default_group_in(item) : gv_tenant_split(item, '=', name);
+    if (text == NULL ||
+        !column->read(text, is_default ? column->others : open_terms(config, name), &was_given)) {
         gv_config_error(loading, "%s: '%s' is not %s", column->flag, item, column->form);
     } else if (was_given) {
         gv_config_error(loading, "%s: '%s' is given twice", column->flag, name);
-    } else if (!gv_tenant_can_be_named(config) && !gv_tenant_has_key(config, name)) {
+    } else if (!is_default && !gv_tenant_can_be_named(config) && !gv_tenant_has_key(config, name)) {
         gv_config_error(loading,
                         "%s: no request can be of tenant '%s'; add --tenant-api-keys %s:KEY, or "
                         "--trust-tenant-header",
@@ -163,15 +209,18 @@ static bool is_short_enough(struct gv_loading *loading, const char *flag,
 static void check_tenants(struct gv_loading *loading)
 {
     struct gv_config *config = loading->config;
+    struct gv_tenant_terms others = {};
     const struct column columns[] = {
         {"--tenant-weight", &config->tenant_weights, read_weight,
-         "NAME=WEIGHT with a weight from 0.001 to 1000"},
+         "NAME=WEIGHT with a weight from 0.001 to 1000", NULL},
         {"--tenant-max-class", &config->tenant_max_classes, read_class,
-         "NAME=CLASS with the class " CLASSES},
+         "NAME=CLASS with the class " CLASSES, NULL},
         {"--tenant-max-wait-secs", &config->tenant_max_waits, read_wait,
-         "NAME=SECONDS with a time above 0 and up to a week, such as chat=30 or chat=5m"},
+         "NAME=SECONDS with a time above 0 and up to a week, such as chat=30 or chat=5m", NULL},
         {"--tenant-ttft-target-secs", &config->tenant_ttft_targets, read_target,
-         "NAME=SECONDS with a time above 0 and up to an hour, such as chat=2 or chat=500ms"},
+         "NAME=SECONDS with a time above 0 and up to an hour, such as chat=2 or chat=500ms", NULL},
+        {"--tenant-cache-group", &config->tenant_cache_groups, read_group,
+         "NAME=GROUP with one tenant and one group of up to 63 bytes, such as ci=staff", &others},
     };
     const struct column *end = columns + sizeof columns / sizeof columns[0];
     size_t count = 0;

@@ -1,4 +1,4 @@
-// A tenant gets nothing of another's: neither its stored responses nor, with a salt, its cached prefixes.
+// A tenant gets nothing of another's: neither its stored responses nor its cached prefixes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startEngine } from './cluster.js';
@@ -57,7 +57,14 @@ test('the nodes remember the owner where an engine chooses the id', async (t) =>
   await assertHidden(nodes[1], 'b', 'resp_1');
 });
 
-for (const [name, flags] of [['by default', []], ['not with --tenant-cache-salt', ['--tenant-cache-salt']]]) {
+for (const [name, shares, ...flags] of [
+  ['not by default', false],
+  ['not with the flag of 0.7.0', false, '--tenant-cache-salt'],
+  ['in one group', true, '--tenant-cache-group', 'a=staff', 'b=staff'],
+  ['in the group of all', true, '--tenant-cache-group', '*=all'],
+  ['not in two groups', false, '--tenant-cache-group', 'a=staff', '*=all'],
+  ["not in a group that has another's name", false, '--tenant-cache-group', 'b=a'],
+]) {
   test(`tenants share cached prefixes ${name}`, async (t) => {
     const engine = await startEngine(t, '--kind', 'sglang', ...fast);
     const node = await startTenantNode(t, '--worker-urls', engine.url, ...flags);
@@ -78,9 +85,12 @@ for (const [name, flags] of [['by default', []], ['not with --tenant-cache-salt'
         lengths.add(node.linesOf(response)[0].prompt_tokens);
         return node.linesOf(response)[0].prompt_cached_tokens > 1000;
       };
-      assert.deepEqual([await isCached('a'), await isCached('a'), await isCached('b')], [false, true, flags.length === 0], path);
-      const explained = await node.send(null, `/grapevine/v1/explain?tenant=a&endpoint=${path}`, body);
-      assert.ok((await explained.json()).legs[0].depth > 1, path);
+      const isPredicted = async (tenant) => {
+        const explained = await node.send(null, `/grapevine/v1/explain?tenant=${tenant}&endpoint=${path}`, body);
+        return (await explained.json()).legs[0].depth > 0;
+      };
+      assert.deepEqual([await isCached('a'), await isPredicted('a'), await isCached('a')], [false, true, true], path);
+      assert.deepEqual([await isPredicted('b'), await isCached('b')], [shares, shares], path);
       assert.equal(await isCached('a', { cache_salt: 'its own' }), false, path);
       assert.equal(lengths.size, 1, `a salt is billed at ${path}`);
     }

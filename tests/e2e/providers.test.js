@@ -33,7 +33,7 @@ describe('a provider', { concurrency: 3 }, () => {
     const provider = await startProvider(t);
     provider.answer = (request, response) => response.writeHead(200, { 'content-type': 'application/json', 'set-cookie': 'private',
       'openai-organization': 'private', 'x-ratelimit-limit-tokens': 'private' }).end('{"model":"theirs"}');
-    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(provider.url), ...BOTH, ...TENANTS, '--tenant-cache-salt');
+    const node = await startNodeFor(t, [await startHome(t)], ...flagsFor(provider.url), ...BOTH, ...TENANTS);
     const headers = { ...ACME.headers, cookie: 'private', 'x-smg-routing-key': 'private', 'x-request-id': 'private',
       'openai-project': 'private', 'user-agent': 'private', 'anthropic-beta': 'wanted' };
     const withheld = { Model: 'private', models: ['private'], fallbacks: ['private'], api_key: 'private', vllm_xargs: { private: 1 } };
@@ -45,7 +45,7 @@ describe('a provider', { concurrency: 3 }, () => {
         assert.doesNotMatch(JSON.stringify([...answer.headers].filter(([name]) => !name.endsWith('request-id'))), /private/);
         const got = provider.got.pop();
         assert.equal(got.url, path);
-        assert.doesNotMatch(got.rawHeaders + got.text, /private|acme|cache_salt|cloud|x-grapevine/);
+        assert.doesNotMatch(got.rawHeaders + got.text, /private|acme|cloud|x-grapevine/);
         assert.deepEqual([got.headers['x-api-key'], got.headers.authorization, got.headers['anthropic-version']],
           path === '/v1/messages' ? [KEY, undefined, '2023-06-01'] : [undefined, `Bearer ${KEY}`, undefined]);
         assert.equal(got.headers['anthropic-beta'], 'wanted');

@@ -1,5 +1,4 @@
 // An engine for the paths that mockworker lacks. A test says how it answers each request.
-import { once } from 'node:events';
 import { answerProbe, listen } from './servers.js';
 
 const send = (response, type, text) => response.writeHead(200, { 'content-type': type }).end(text);
@@ -10,15 +9,15 @@ export const lines = (values) => (response) =>
 export const events = (values) => (response) =>
   send(response, 'text/event-stream', `${values.map((value) => `data: ${JSON.stringify(value)}\n\n`).join('')}data: [DONE]\n\n`);
 
-// Set `answer` to a function of the response and the request. Until then, every answer is an empty object.
-export const startStandIn = async (t) => {
+// Set `answer` to a function of the response and the request, which has its body in `text`. Until then,
+// every answer is an empty object.
+export const startStandIn = async (t, model = {}) => {
   const engine = { answer: json({}) };
   engine.url = await listen(t, async (request, response) => {
-    request.resume();
-    await once(request, 'end');
+    request.text = Buffer.concat(await request.toArray()).toString();
     const isProbe = request.method === 'GET' && !/\d/.test(request.url.replace('/v1', ''));
     if (!isProbe) engine.answer(response, request);
-    else answerProbe(request, response, { id: 'mock-model' });
+    else answerProbe(request, response, { id: 'mock-model', ...model });
   });
   return engine;
 };

@@ -98,7 +98,7 @@ test('the misses of a failed store count as computed, and each node logs its fai
 });
 
 test('a tenant loads only its own prompts, and nodes expect no more', async (t) => {
-  const { engine, nodes, sendTo } = await startFleet(t, HIDING.vllm, '--tenant-cache-salt', '--trust-tenant-header', '--tenant-header-name', 'x-tenant');
+  const { engine, nodes, sendTo } = await startFleet(t, HIDING.vllm, '--trust-tenant-header', '--tenant-header-name', 'x-tenant');
   const from = (tenant) => [{ body: turnOf('one', 0), headers: { 'x-tenant': tenant } }];
   const loaded = async (requests) => [await sumsAfter(nodes[0], requests), await statsOf({ url: engine.urls[1] })].map((sums) => sums.loaded_tokens);
   await sendTo(0, from('a'));
@@ -129,7 +129,7 @@ const ofStores = (findings) => findings.filter(({ check }) => check.startsWith('
 for (const [name, flags] of Object.entries({ 'responses': [], "SGLang's counters": HIDING.sglang, "vLLM's counters": HIDING.vllm })) {
   test(`doctor sees by ${name} whether a store is shared`, async (t) => {
     const engine = await startSharing(t, ...flags);
-    const node = await startExamined(t, engine.urls.map((url) => named(url)), '--tenant-cache-salt');
+    const node = await startExamined(t, engine.urls.map((url) => named(url)), '--trust-tenant-header');
     const { engines: [{ checks, store }], findings } = await doctor(node, engine.url);
     assert.deepEqual([checks.store, checks.store_isolation, ofStores(findings)], [true, true, []]);
     assert.deepEqual([store.source, store.loaded_tokens], [engine.urls[1], (await statsOf(engine)).loaded_tokens]);
@@ -177,6 +177,6 @@ test('doctor reports a store that ignores the salt', async (t) => {
     const passed = await fetch(url + request.url, { method: request.method, body }).catch(() => new Response('', { status: 502 }));
     response.writeHead(passed.status, { 'content-type': 'application/json' }).end(await passed.text());
   })));
-  const { findings } = await doctor(await startExamined(t, proxies.map((url) => ({ url })), '--tenant-cache-salt'));
+  const { findings } = await doctor(await startExamined(t, proxies.map((url) => ({ url })), '--trust-tenant-header'));
   assert.deepEqual(findings.map(({ check }) => check), ['store_isolation']);
 });

@@ -98,7 +98,7 @@ export const optionsOf = (models, clientCount) => ({
   tenant_api_keys: Object.values(CALLERS).filter(({ tenant }) => tenant).map(({ tenant, key }) => `${tenant}:${key}`),
   tenant_token_limit: ['*=1000000000', 'thrifty=60000', 'thrifty:small=10000'],
   tenant_rate_limit: ['thrifty=5'],
-  tenant_cache_salt: true,
+  tenant_cache_group: ['beta=staff', 'narrow=staff'],
   tenant_weight: ['acme=3'],
   ttft_target_secs: 2,
   tenant_ttft_target_secs: ['acme=0.3', 'beta=30'],

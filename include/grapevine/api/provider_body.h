@@ -4,7 +4,8 @@
  * It names the provider's model, and lacks two kinds of members. Those for engines tell of this
  * cluster, and public APIs refuse them. Those for gateways would let a client choose another model,
  * host or account with the node's key. Further fields are dropped or renamed as the provider's
- * dialect says. All other members pass byte by byte. Pure.
+ * dialect says. A "cache_salt" passes to a provider of unknown kind, and otherwise becomes the
+ * provider's own field for it, if there is one. All other members pass byte by byte. Pure.
  */
 #ifndef GV_API_PROVIDER_BODY_H
 #define GV_API_PROVIDER_BODY_H

@@ -1,6 +1,7 @@
 /*
  * terms.h - the terms on which requests wait for room at a worker (routing/admission/queues.h), as
- * the operator has set them: weights, highest priority classes, longest waits and TTFT targets.
+ * the operator has set them: weights, highest priority classes, longest waits and TTFT targets. The
+ * same table has the groups of tenants that share cached prefixes.
  *
  * The functions read a configuration that is valid. Pure.
  */
@@ -22,10 +23,11 @@
 
 struct gv_tenant_terms {
     char name[GV_TENANT_NAME_MAX];
-    double weight;              /* 0: none is given */
-    enum gv_priority max_class; /* GV_PRIORITY_COUNT: none is given */
-    uint64_t max_wait_ms;       /* 0: none is given */
-    uint32_t ttft_target_ms;    /* 0: none is given */
+    double weight;                        /* 0: none is given */
+    enum gv_priority max_class;           /* GV_PRIORITY_COUNT: none is given */
+    uint64_t max_wait_ms;                 /* 0: none is given */
+    uint32_t ttft_target_ms;              /* 0: none is given */
+    char cache_group[GV_TENANT_NAME_MAX]; /* "": none is given */
 };
 
 /** The class with this name, in any letter case; GV_PRIORITY_COUNT: there is none. */
@@ -39,5 +41,11 @@ enum gv_priority gv_terms_max_class(const struct gv_config *config, bool is_tena
 
 /** The terms of a tenant, borrowed from `config`; NULL: none are given. */
 const struct gv_tenant_terms *gv_terms_find(const struct gv_config *config, struct gv_slice name);
+
+/** The group with which a tenant shares cached prefixes, borrowed from `config`; empty: none. */
+struct gv_slice gv_terms_cache_group(const struct gv_config *config, struct gv_slice tenant);
+
+/** Does --tenant-shared-ids give the stored item `id` to all tenants? */
+bool gv_terms_shares_id(const struct gv_config *config, struct gv_slice id);
 
 #endif

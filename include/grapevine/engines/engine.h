@@ -126,6 +126,7 @@ struct gv_engine {
     bool ignores_model_name; /* it answers a request for a model that it does not have */
     bool checks_model_name;  /* it refuses such a request; neither is set where that is unknown */
     bool lists_all_models;   /* an empty list in /v1/models means that the engine serves nothing */
+    const char *salted_api;  /* the only API in which it accepts "cache_salt"; NULL: all */
     const char *abort_path;  /* of POST {"rid": ...}; NULL: closing the connection aborts */
     /* A GET of this path succeeds if an abort may have come from an operator, and fails during a
      * shutdown. NULL if the engine never aborts requests to shut down. */

@@ -7,6 +7,8 @@
 #ifndef GV_PROXY_SENDER_H
 #define GV_PROXY_SENDER_H
 
+#include "grapevine/api/isolation.h"
+#include "grapevine/api/route.h"
 #include "grapevine/config/terms.h"
 #include "grapevine/http/head.h"
 
@@ -44,5 +46,9 @@ struct gv_wait_limit gv_sender_wait_limit(const struct gv_config *config, struct
 
 /** The routing key of the request's session; empty: it has none. Borrowed from `head`. */
 struct gv_slice gv_sender_routing_key(const struct gv_config *config, const struct gv_head *head);
+
+/** What keeps a request of `tenant`, which may be empty, at `route` apart from other tenants. */
+struct gv_isolation gv_sender_isolation(const struct gv_config *config, struct gv_slice tenant,
+                                        const struct gv_api_path *route);
 
 #endif

@@ -9,9 +9,9 @@
  */
 #include "admin/admin_internal.h"
 #include "grapevine/api/billing_line.h"
-#include "grapevine/api/isolation.h"
 #include "grapevine/base/session_id.h"
 #include "grapevine/proxy/explain.h"
+#include "grapevine/proxy/sender.h"
 
 #include <stdio.h>
 
@@ -209,8 +209,11 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
     if (gv_billing_line_concerns(gv_slice_text(path))) {
         gv_billing_line_remove(&body);
     }
-    if (err == GV_OK && parts->shared->config->tenant_cache_salt && headers.tenant.len > 0) {
-        err = gv_isolation_add_salt(&body, gv_isolation_owner(headers.tenant));
+    if (err == GV_OK) {
+        const struct gv_api_path *route = gv_route_of(GV_METHOD_POST, headers.path);
+        err = gv_isolation_apply(gv_sender_isolation(parts->shared->config, headers.tenant, route),
+                                 &body);
+        err = err == GV_EINVAL ? GV_OK : err; /* the explanation says what is wrong with the body */
     }
     if (err == GV_OK) {
         err = gv_explain_init(&explain, parts->shared, endpoint, gv_buf_slice(&body), headers);

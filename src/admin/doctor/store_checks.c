@@ -1,12 +1,13 @@
 /*
  * store_checks.c - has another member of the engine's KV store compute a new prompt, and sees
- * whether the engine loads it. With --tenant-cache-salt, it must not do so for another tenant.
+ * whether the engine loads it. If there are tenants, it must not do so for another one.
  *
  * Each engine's source is the next member. These pairs form a ring, which fails somewhere however
  * the store is divided.
  */
 #include "admin/doctor/exam.h"
 
+#include "grapevine/config/tenant.h"
 #include "grapevine/routing/estimation/worker_totals.h"
 #include <stdio.h>
 
@@ -89,7 +90,9 @@ static void end_round(struct gv_exam *exam, enum outcome outcome, uint64_t hits)
         }
     } else {
         report_sharing(exam, outcome, hits < prompt ? hits : prompt, prompt);
-        if (outcome == LOADED && exam->shared->node->config->tenant_cache_salt) {
+        const struct gv_config *config = exam->shared->node->config;
+        bool has_tenants = config->tenant_api_keys.count > 0 || gv_tenant_can_be_named(config);
+        if (outcome == LOADED && has_tenants && config->tenant_cache_salt) {
             exam->tenant = 1;
             exam->on_tick = begin_round;
             return;

@@ -3,6 +3,7 @@
 
 #include "api/provider/field_path.h"
 #include "api/provider/provider_rules.h"
+#include "grapevine/api/isolation.h"
 #include "grapevine/api/steering.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/escape.h"
@@ -15,7 +16,7 @@
 #define MORE           "..."
 
 /* These choose a cache or a place in an engine's queue, and change no answer. */
-static const char *const unnoticed[] = {"cache_salt", "extra_key", "priority", "cache_prompt"};
+static const char *const unnoticed[] = {"extra_key", "priority", "cache_prompt"};
 
 /* Names that end in '*' are prefixes. steering.c has the other members for engines. */
 static const char *const withheld[] = {
@@ -37,6 +38,8 @@ struct edit {
 
 struct making {
     bool is_peer;
+    bool takes_salt;
+    bool has_lost_salt;
     struct edit edits[EDITS_MAX];
     size_t edit_count;
     char *dropped; /* borrowed */
@@ -122,6 +125,10 @@ static bool is_removed(void *owner, struct gv_slice name, struct gv_slice value)
     /* An earlier attempt at an engine may have added "request_id"; see isolation.h. */
     if (matches(name, "model") || matches(name, "request_id")) {
         return true;
+    }
+    if (matches(name, "cache_salt")) {
+        making->has_lost_salt |= !making->takes_salt && !gv_slice_is(value, "null");
+        return !making->takes_salt;
     }
     if (making->is_peer || find_pattern(name, unnoticed, COUNT(unnoticed)) != NULL) {
         return !making->is_peer;
@@ -249,6 +256,37 @@ static enum gv_err apply(const struct edit *edit, struct gv_buf *body, char *dro
     return editing.err;
 }
 
+/* ---- the cache salt ---- */
+
+static bool is_named(void *owner, struct gv_slice name, struct gv_slice value)
+{
+    (void)value;
+    return gv_escape_equals(name, *(const char **)owner);
+}
+
+/* Put the salt of `body` into the field by which the provider separates caches, if it has one. The
+ * client's own value of that field only goes into a digest, or it could be that of another. */
+static enum gv_err translate_salt(struct gv_slice body, struct gv_provider_target target,
+                                  struct gv_buf *out)
+{
+    const struct gv_provider_rule *rule = NULL;
+    do {
+        rule = gv_provider_rules_next(rule, GV_PROVIDER_RULE_SALT);
+    } while (rule != NULL && ((rule->apis & target.api) == 0 ||
+                              !gv_provider_rule_holds(rule, target.dialect, target.model)));
+    struct gv_slice salt;
+    if (rule == NULL || !gv_splice_find_set(body, "cache_salt", &salt)) {
+        return GV_OK;
+    }
+    const char *field = rule->subject;
+    struct gv_slice own = gv_slice_text("");
+    char key[GV_ISOLATION_KEY_BYTES];
+    (void)gv_splice_find_set(body, field, &own);
+    gv_isolation_cache_key(salt, own, key);
+    (void)gv_splice_blank(out->data + out->start, out->len, is_named, &field);
+    return gv_splice_add_last(out, field, gv_slice_text(key));
+}
+
 /* ---- the body ---- */
 
 static enum gv_err add_model(struct gv_buf *out, const char *model)
@@ -265,7 +303,12 @@ enum gv_err gv_provider_body_make(struct gv_slice body, struct gv_provider_targe
                                   struct gv_buf *out, char dropped[GV_PROVIDER_DROPPED_MAX])
 {
     const struct gv_provider_dialect *dialect = target.dialect;
-    struct making making = {.is_peer = dialect->is_peer, .dropped = dropped};
+    /* A provider of no known kind may be an engine, which needs the salt as ours do. */
+    bool is_other =
+        strcmp(gv_provider_kind_of_model(dialect, target.model), GV_PROVIDER_KIND_OTHER) == 0;
+    struct making making = {.is_peer = dialect->is_peer,
+                            .takes_salt = dialect->is_peer || is_other,
+                            .dropped = dropped};
     for (uint32_t i = 0; i < dialect->edit_count; i++) {
         if ((dialect->edits[i].apis & target.api) != 0) {
             add_edit(&making, dialect->edits[i].field, dialect->edits[i].name);
@@ -282,6 +325,11 @@ enum gv_err gv_provider_body_make(struct gv_slice body, struct gv_provider_targe
     if (!gv_splice_blank(out->data + out->start, out->len, is_removed, &making) ||
         (making.is_peer && !gv_steering_remove(GV_STEERING_TENANT, out))) {
         return GV_EINVAL;
+    }
+    if (making.has_lost_salt) {
+        err = translate_salt(body, target, out);
+        /* The operator may drop or rename the field that has just been added. */
+        (void)gv_splice_blank(out->data + out->start, out->len, is_removed, &making);
     }
     for (size_t i = 0; i < making.edit_count && err == GV_OK; i++) {
         err = making.edits[i].is_due ? apply(&making.edits[i], out, dropped) : GV_OK;

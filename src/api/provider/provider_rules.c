@@ -23,6 +23,7 @@
 #define PATH(kind, in, from, to, source)    ROW(kind, PATH, from, to, source, .apis = (in))
 #define RENAME(kind, in, field, to, source) ROW(kind, RENAME, field, to, source, .apis = (in))
 #define DROP(kind, in, field, source)       ROW(kind, DROP, field, NULL, source, .apis = (in))
+#define SALT(kind, in, field, source)       ROW(kind, SALT, field, NULL, source, .apis = (in))
 #define REJECTS(kind, model, field, source) ROW(kind, REJECTS, field, model, source, .apis = 0)
 #define ERROR(code, meaning, member, words, source)                                                \
     ROW(NULL, ERROR, member, words, source, .status = (code), .error = GV_PROVIDER_ERROR_##meaning)
@@ -50,6 +51,8 @@ static const struct gv_provider_rule rules[] = {
     DROP("openai", OPENAI, "top_k", GITHUB "xlinx/sd-webui-decadetw-auto-prompt-llm/issues/29"),
     DROP("openai", OPENAI, "min_p", GITHUB "NVIDIA-NeMo/DataDesigner/pull/942"),
     DROP("openai", OPENAI, "repetition_penalty", GITHUB "NVIDIA-NeMo/DataDesigner/pull/942"),
+    SALT("openai", CHAT | RESPONSES, "prompt_cache_key",
+         "https://developers.openai.com/api/docs/guides/prompt-caching"),
     REJECTS("openai", "", "input[type=reasoning].content[]",
             GITHUB "musistudio/claude-code-router/issues/1783"),
     PATH(NULL, RESPONSES, "/openai/deployments/", "/openai", OPENAI_SDK "lib/azure.py"),
@@ -98,10 +101,13 @@ static const struct gv_provider_rule rules[] = {
     /* ---- Fireworks ---- */
     HOST("fireworks", "api.fireworks.ai", GITHUB "danny-avila/LibreChat/issues/1780"),
     MODEL("fireworks", "accounts/fireworks/", GITHUB "danny-avila/LibreChat/issues/1780"),
+    SALT("fireworks", CHAT, "prompt_cache_isolation_key",
+         "https://docs.fireworks.ai/guides/prompt-caching"),
     REJECTS("fireworks", "", "messages[].reasoning", GITHUB "earendil-works/pi/issues/4514"),
 
     /* ---- DeepSeek ---- */
     HOST("deepseek", "api.deepseek.com", DEEPSEEK_GUIDE),
+    SALT("deepseek", CHAT, "user_id", "https://api-docs.deepseek.com/quick_start/rate_limit"),
     PATH("deepseek", ANTHROPIC, "", "/anthropic", DEEPSEEK_GUIDE),
     PATH("deepseek", OPENAI, "/anthropic", "", "https://api-docs.deepseek.com/news/v4-flash"),
 

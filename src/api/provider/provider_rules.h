@@ -16,6 +16,7 @@ enum gv_provider_rule_type {
     GV_PROVIDER_RULE_PATH,     /* the base path is replaced by `value`, from `subject` on */
     GV_PROVIDER_RULE_RENAME,   /* the field `subject` gets the name `value` */
     GV_PROVIDER_RULE_DROP,     /* the field `subject` is left out, and the response names it */
+    GV_PROVIDER_RULE_SALT,     /* the field `subject` separates caches, in place of "cache_salt" */
     /* The models whose names begin with `value` reject a history that has the field `subject` and
      * no signed reasoning. */
     GV_PROVIDER_RULE_REJECTS,
@@ -30,7 +31,7 @@ struct gv_provider_rule {
     const char *value;
     const char *source;
     enum gv_provider_rule_type type;
-    uint32_t apis;   /* PATH, RENAME and DROP: bits of enum gv_public_api */
+    uint32_t apis;   /* PATH, RENAME, DROP and SALT: bits of enum gv_public_api */
     uint16_t status; /* ERROR: the status that it comes with, or stands for in an answer of 200 */
     enum gv_provider_error error;
 };

@@ -1,6 +1,7 @@
 /* isolation.c - see isolation.h. */
 #include "grapevine/api/isolation.h"
 
+#include "api/request/scoped_ids.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/text.h"
 #include "grapevine/http/splice.h"
@@ -21,6 +22,11 @@ static uint64_t digest_of(uint64_t owner, struct gv_slice text)
 uint64_t gv_isolation_owner(struct gv_slice tenant)
 {
     return tenant.len > 0 ? digest_of(0, tenant) | 1 : 0;
+}
+
+uint64_t gv_isolation_group(struct gv_slice group)
+{
+    return digest_of(2, group) | 1;
 }
 
 bool gv_isolation_is_own_id(struct gv_slice id)
@@ -67,4 +73,37 @@ enum gv_err gv_isolation_add_salt(struct gv_buf *body, uint64_t owner)
         memcpy(salt, own.data, own.len); /* the body already has a salt of this tenant */
     }
     return add_member(body, "cache_salt", salt);
+}
+
+/* SGLang's /vertex_generate ignores a salt at the top, and would take any that a client names. */
+static enum gv_err add_salt_to_parameters(struct gv_buf *body, uint64_t owner)
+{
+    struct gv_slice own = gv_slice_text("{}");
+    struct gv_buf parameters;
+    (void)gv_splice_find_set(gv_buf_slice(body), "parameters", &own);
+    gv_buf_init(&parameters, body->kind, SIZE_MAX / 2);
+    enum gv_err err = gv_buf_append(&parameters, own);
+    err = err == GV_OK ? gv_isolation_add_salt(&parameters, owner) : err;
+    err = err == GV_OK ? gv_splice_add_last(body, "parameters", gv_buf_slice(&parameters)) : err;
+    gv_buf_deinit(&parameters);
+    return err;
+}
+
+enum gv_err gv_isolation_apply(struct gv_isolation isolation, struct gv_buf *body)
+{
+    enum gv_err err = GV_OK;
+    if (isolation.salt_owner != 0) {
+        err = gv_isolation_add_salt(body, isolation.salt_owner);
+    }
+    if (err == GV_OK && isolation.salt_owner != 0 && isolation.has_parameters) {
+        err = add_salt_to_parameters(body, isolation.salt_owner);
+    }
+    return err == GV_OK && isolation.owner != 0 ? gv_scoped_ids_write(body, isolation.owner) : err;
+}
+
+void gv_isolation_cache_key(struct gv_slice salt, struct gv_slice own,
+                            char key[GV_ISOLATION_KEY_BYTES])
+{
+    (void)snprintf(key, GV_ISOLATION_KEY_BYTES, "\"%016" PRIx64 "%016" PRIx64 "\"",
+                   digest_of(4, salt), digest_of(digest_of(6, salt), own));
 }

@@ -533,6 +533,11 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
     size_t opening =
         reading->leading_bytes + reading->messages.system_bytes + reading->messages.opening_bytes;
     bool has_opening = reading->messages.opening_bytes > 0 && opening <= text->len;
+    /* The salt is part of the canonical prompt, but costs no token. */
+    struct gv_slice salt = reading->raw[GV_FIELD_SALT];
+    size_t uncounted = reading->written_bytes;
+    size_t salt_bytes = salt.data != NULL ? gv_canonical_bytes(GV_TAG_SALT, salt) : 0;
+    uncounted += uncounted + salt_bytes <= text->len ? salt_bytes : 0;
     *prompt = (struct gv_prompt){
         .model = model_of(reading, body),
         .adapter = in_body(reading, reading->raw[GV_FIELD_LORA], body),
@@ -546,7 +551,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .has_more_models =
             reading->model_field_count > (reading->raw[GV_FIELD_MODEL].len > 0 ? 1 : 0),
         .is_background = reading->is_background,
-        .size = gv_sizing_total(&reading->sizing, &reading->messages, reading->written_bytes,
+        .size = gv_sizing_total(&reading->sizing, &reading->messages, uncounted,
                                 reading->spec->samples),
         .usage_request = reading->usage_request,
         .extras = reading->extras,

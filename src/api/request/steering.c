@@ -55,6 +55,7 @@ static const struct field fields[] = {
     {GV_SLICE("kv_transfer_params"), GV_STEERING_PAIRS},
     {GV_SLICE("ec_transfer_params"), GV_STEERING_PAIRS},
     {GV_SLICE("kv_cache_report_mode"), GV_STEERING_PAIRS},
+    {GV_SLICE("request_id"), GV_STEERING_TENANT}, /* a response would be stored under it */
     {GV_SLICE("vllm_xargs"), GV_STEERING_NONE},
     {GV_SLICE("extra_args"), GV_STEERING_NONE},
     {GV_SLICE("sampling_params"), GV_STEERING_NONE},
@@ -74,7 +75,10 @@ static const struct field fields[] = {
     {GV_SLICE("encoder_handoff"), GV_STEERING_PAIRS},
     {GV_SLICE("need_wait_for_mm_inputs"), GV_STEERING_PAIRS},
     {GV_SLICE("num_items_assigned"), GV_STEERING_PAIRS},
-    {GV_SLICE("rid"), GV_STEERING_TENANT}, /* an abort matches request ids by prefix */
+    {GV_SLICE("rid"), GV_STEERING_TENANT},       /* an abort matches request ids by prefix */
+    {GV_SLICE("lora_id"), GV_STEERING_TENANT},   /* selects an adapter without its name */
+    {GV_SLICE("mm_hashes"), GV_STEERING_TENANT}, /* this and the next find cached media */
+    {GV_SLICE("mm_content_hashes"), GV_STEERING_TENANT},
     {GV_SLICE("custom_params"), GV_STEERING_NONE},
     {GV_SLICE("parameters"), GV_STEERING_NONE}, /* of /vertex_generate */
     /* TensorRT-LLM */

@@ -15,5 +15,6 @@ const struct gv_engine gv_engine_trtllm = {
     .name = "trtllm",
     .owned_by = {"tensorrt_llm"},
     .questions = questions,
+    .salted_api = "chat",
     .more_samples = GV_SAMPLES(BEST_OF),
 };

@@ -13,6 +13,7 @@
 #include "grapevine/http/escape.h"
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
+#include "grapevine/proxy/sender.h"
 #include "proxy/names/model_choice.h"
 #include "proxy/names/model_guard.h"
 #include "proxy/names/model_plans.h"
@@ -38,7 +39,7 @@ struct reading {
     enum gv_steering steering;
     bool removes_billing_line;
     bool takes_name;
-    uint64_t salt_owner; /* see salt_owner_of() */
+    struct gv_isolation isolation;
     struct gv_buf *body;
     struct gv_buf *pair_members; /* receives the members of split_for_pair(); NULL: do not split */
     struct gv_prompt *prompt;
@@ -80,10 +81,12 @@ static enum gv_problem read_body(const struct reading *reading)
     if (err == GV_OK && reading->takes_name) {
         err = gv_model_fields_copy_name(reading->body);
     }
-    if (err == GV_OK && reading->salt_owner != 0) {
-        err = gv_isolation_add_salt(reading->body, reading->salt_owner);
+    bool is_unscoped = false; /* is reported later, as the reader has better words for bad JSON */
+    if (err == GV_OK) {
+        err = gv_isolation_apply(reading->isolation, reading->body);
+        is_unscoped = err == GV_EINVAL;
     }
-    if (err != GV_OK) {
+    if (err != GV_OK && !is_unscoped) {
         return problem_of(err, problem);
     }
     if (reading->removes_billing_line) {
@@ -100,6 +103,11 @@ static enum gv_problem read_body(const struct reading *reading)
         snprintf(reading->detail, GV_PROMPT_DETAIL_BYTES, "%s",
                  gv_prompt_reader_detail(reading->reader));
         return problem_of(err, problem);
+    }
+    if (is_unscoped) {
+        snprintf(reading->detail, GV_PROMPT_DETAIL_BYTES,
+                 "send strict JSON, in which each uuid, media hash and session id is a string");
+        return GV_PROBLEM_BAD_JSON;
     }
     /* Ids are compared as bytes, so a tenant could evade the check of the owner by escapes. */
     struct gv_slice *previous = &reading->prompt->previous;
@@ -148,13 +156,12 @@ static struct gv_session_sender sender_of(const struct gv_request *request)
                                gv_legs_routing_key(request));
 }
 
-/* The tenant whose cache salt the request gets; 0: none. The salt is added before the prompt is
- * read, so that the tries keep tenants apart as the engines do. */
-static uint64_t salt_owner_of(const struct gv_request *request)
+/* It is applied before the prompt is read, so that the tries keep tenants apart as the engines do,
+ * and so that every later attempt and leg has it. */
+static struct gv_isolation isolation_of(const struct gv_request *request)
 {
-    bool is_salted =
-        request->proxy->shared->config->tenant_cache_salt && gv_route_needs_slot(request->route);
-    return is_salted ? gv_isolation_owner(gv_tenant_limits_tenant(request)) : 0;
+    return gv_sender_isolation(request->proxy->shared->config, gv_tenant_limits_tenant(request),
+                               request->route);
 }
 
 /* ---- the end; on the loop ---- */
@@ -196,7 +203,7 @@ struct gv_planning {
     enum gv_steering steering;
     bool removes_billing_line;
     bool takes_name;
-    uint64_t salt_owner; /* see salt_owner_of() */
+    struct gv_isolation isolation;
     enum gv_problem problem;
     struct gv_prompt prompt;
     struct gv_plan plan;
@@ -230,7 +237,7 @@ static void read_once(struct gv_planning *planning)
                               .steering = planning->steering,
                               .removes_billing_line = planning->removes_billing_line,
                               .takes_name = planning->takes_name,
-                              .salt_owner = planning->salt_owner,
+                              .isolation = planning->isolation,
                               .body = &planning->body,
                               .pair_members = planning->is_early ? NULL : &planning->pair_members,
                               .prompt = &planning->prompt,
@@ -319,7 +326,7 @@ static bool start_elsewhere(struct gv_request *request)
     planning->steering = request->client->steering;
     planning->removes_billing_line = gv_billing_line_concerns(request->client->head.path);
     planning->takes_name = gv_model_fields_takes_name(request->client->head.path);
-    planning->salt_owner = salt_owner_of(request);
+    planning->isolation = isolation_of(request);
     planning->body = request->body;
     gv_buf_init(&planning->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
     planning->view = gv_registry_acquire(proxy->shared->registry);
@@ -414,7 +421,7 @@ static void read_here(struct gv_request *request)
         .steering = request->client->steering,
         .removes_billing_line = gv_billing_line_concerns(request->client->head.path),
         .takes_name = gv_model_fields_takes_name(request->client->head.path),
-        .salt_owner = salt_owner_of(request),
+        .isolation = isolation_of(request),
         .body = &request->body,
         .pair_members = request->reading.early_shared == NULL ? &members : NULL,
         .prompt = &request->prompt,

@@ -8,6 +8,10 @@
 #include "proxy/peer/peer.h"
 #include <stdio.h>
 
+#define SALT_ADVICE                                                                                \
+    "if it takes no cache salt, --provider-drop-field NAME=cache_salt lets tenants share its "     \
+    "cache"
+
 static_assert(GV_PROVIDER_ERROR_WORD_MAX == GV_PROVIDER_WORD_MAX, "the words are copied whole");
 
 GV_METRIC(
@@ -100,13 +104,18 @@ static void report_rejection(const struct gv_request *request, const struct gv_l
                                               .at_ms = gv_clock_wall_ms()};
     memcpy(rejection.code, failure->code, sizeof rejection.code);
     memcpy(rejection.param, failure->param, sizeof rejection.param);
+    bool names_salt = gv_escape_find(gv_buf_slice(&leg->reader.held), "cache_salt") != NULL;
+    if (names_salt && rejection.param[0] == '\0') {
+        (void)snprintf(rejection.param, sizeof rejection.param, "cache_salt");
+    }
     if (model != NULL && gv_provider_note_rejection(model, &rejection)) {
         /* Event: A provider has rejected a request, with this `code` and for the field `param`. It
          * is logged at most once a second for each model; `gv_provider_errors_total` counts all. */
         gv_log(GV_LOG_WARN, "provider.rejected", GV_STR("provider", model->provider->name),
                GV_STR("model", model->name), GV_UINT("status", failure->status),
                GV_STR("code", failure->code), GV_STR("param", failure->param),
-               GV_STR("request_id", request->client->request_id));
+               GV_STR("request_id", request->client->request_id),
+               GV_STR("advice", names_salt ? SALT_ADVICE : ""));
     }
 }
 

@@ -130,6 +130,25 @@ static enum gv_err make_pulling(struct gv_request *request, struct gv_leg *leg)
     return needs_copy ? GV_OK : put_in_front(request, leg, &leg->added);
 }
 
+static bool is_salt(void *owner, struct gv_slice name, struct gv_slice value)
+{
+    (void)owner;
+    (void)value;
+    return gv_escape_equals(name, "cache_salt");
+}
+
+/* It changes a copy, since a later attempt may go to an engine that takes the salt. */
+static enum gv_err make_unsalted(struct gv_leg *leg)
+{
+    gv_buf_clear(&leg->added);
+    enum gv_err err = gv_buf_append(&leg->added, leg->body);
+    if (err == GV_OK &&
+        gv_splice_blank(leg->added.data + leg->added.start, leg->added.len, is_salt, NULL)) {
+        leg->body = gv_buf_slice(&leg->added);
+    }
+    return err;
+}
+
 static enum gv_err make_single(struct gv_request *request, const struct gv_worker *worker)
 {
     struct gv_leg *leg = &request->legs[0];
@@ -138,6 +157,12 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     leg->body = gv_buf_slice(&request->body);
     if (worker->provider != NULL && leg->body.len > 0) {
         return gv_provider_fields_make_body(request, leg, worker->provider);
+    }
+    if (engine->salted_api != NULL &&
+        strcmp(engine->salted_api, gv_api_get(request->client->api)->name) != 0 &&
+        request->queueing.tenant.len > 0 && !request->upload.is_open &&
+        gv_escape_find(leg->body, "cache_salt\"") != NULL) {
+        return make_unsalted(leg); /* this engine takes none of the fields below */
     }
     char adapter[GV_ADAPTER_SPELLING_BYTES];
     add_adapter(request, worker, adapter, &additions);

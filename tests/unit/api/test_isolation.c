@@ -1,4 +1,5 @@
 /* test_isolation.c - the ids and salts that keep tenants apart. */
+#include "api/request/scoped_ids.h"
 #include "grapevine/api/isolation.h"
 #include "grapevine/api/path.h"
 #include "grapevine/http/splice.h"
@@ -57,5 +58,41 @@ static void no_tenant_can_choose_the_salt_of_another(void)
         gv_slice_equal(added("cache_salt", "{\"cache_salt\":\"user 1\"}", A, other), salt));
 }
 
+/* Nodes of two releases in one cluster must send the same salt, or each turn misses the cache. */
+static void the_salt_is_that_of_release_0_7_0(void)
+{
+    char text[VALUE_BYTES];
+    (void)added("cache_salt", "{}", A, text);
+    CU_ASSERT_STRING_EQUAL(text, "480c3578a447f359e640a842c7003737");
+}
+
+static enum gv_err scope_empty_hashes(size_t count, size_t *before)
+{
+    struct gv_buf body;
+    gv_buf_init(&body, GV_MEM_GENERAL, 1 << 20);
+    enum gv_err err = gv_buf_append_text(&body, "{\"features\":{\"mm_hashes\":{\"image\":[\"\"");
+    for (size_t i = 1; i < count && err == GV_OK; i++) {
+        err = gv_buf_append_text(&body, ",\"\"");
+    }
+    err = err == GV_OK ? gv_buf_append_text(&body, "]}}}") : err;
+    *before = body.len;
+    err = err == GV_OK ? gv_isolation_apply((struct gv_isolation){.owner = A}, &body) : err;
+    CU_ASSERT_EQUAL(body.len, *before + (err == GV_OK ? 17 * count : 0));
+    gv_buf_deinit(&body);
+    return err;
+}
+
+static void prefixes_may_double_a_body_and_add_the_spare_bytes(void)
+{
+    size_t first_bytes;
+    CU_ASSERT_EQUAL(scope_empty_hashes(1, &first_bytes), GV_OK);
+    /* Each further id adds 3 bytes to the body, and 17 to its prefixes. */
+    size_t most = (GV_SCOPED_IDS_SPARE_BYTES + first_bytes - 3) / (17 - 3);
+    CU_ASSERT_EQUAL(scope_empty_hashes(most, &first_bytes), GV_OK);
+    CU_ASSERT_EQUAL(scope_empty_hashes(most + 1, &first_bytes), GV_ETOOBIG);
+}
+
 GV_SUITE("api/isolation", GV_CASE(an_id_tells_its_owner_in_every_release),
+         GV_CASE(the_salt_is_that_of_release_0_7_0),
+         GV_CASE(prefixes_may_double_a_body_and_add_the_spare_bytes),
          GV_CASE(no_tenant_can_choose_the_salt_of_another))

@@ -120,7 +120,7 @@ static void a_chat_for_openai_has_its_names_and_tells_what_it_lost(void)
     expect_body(target,
                 "{'cache_salt':'s','chat_template_kwargs':{},'api_a':1,'api_b':1,'VLLM_xargs':{},"
                 "'lora_path':null}",
-                "{'model':'m'}", "chat_template_kwargs, api_*, vllm_xargs");
+                "{'cache_salt':'s','model':'m'}", "chat_template_kwargs, api_*, vllm_xargs");
     target = (struct gv_provider_target){&(struct gv_provider_dialect){.is_peer = true}, "o3",
                                          GV_PUBLIC_OPENAI_CHAT};
     expect_body(target, "{'max_tokens':7,'top_k':1}", "{'max_tokens':7,'top_k':1,'model':'o3'}",

@@ -107,7 +107,36 @@ static void each_of_the_most_tenants_is_found_and_one_more_is_refused(void)
     refuses(FLAGS(TRUST, "--tenant-weight", list), "more than 16384 values");
 }
 
+static bool is_in_group(const struct run *run, const char *tenant, const char *group)
+{
+    return gv_slice_is(gv_terms_cache_group(&run->config, gv_slice_text(tenant)), group);
+}
+
+static void a_tenant_has_one_cache_group_of_up_to_63_bytes(void)
+{
+    static const char longest[] =
+        "a=123456789012345678901234567890123456789012345678901234567890123";
+    static const char *const wrong[] = {
+        "a",     "a=",  "*=",
+        "a=x y", "a=*", "a=1234567890123456789012345678901234567890123456789012345678901234"};
+    struct run run;
+    load(&run, FLAGS(TRUST, "--tenant-cache-group", longest, "--tenant-weight", "b=2"), NULL);
+    CU_ASSERT(run.config.tenant_cache_salt);
+    CU_ASSERT(is_in_group(&run, "a", longest + 2) && is_in_group(&run, "b", ""));
+    done(&run);
+    load(&run, FLAGS(TRUST, "--tenant-cache-group", "*=y", "a=x", "--tenant-weight", "b=2"), NULL);
+    CU_ASSERT(is_in_group(&run, "a", "x") && is_in_group(&run, "b", "y") &&
+              is_in_group(&run, "c", "y"));
+    done(&run);
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+        refuses(FLAGS(TRUST, "--tenant-cache-group", wrong[i]), "is not NAME=GROUP");
+    }
+    refuses(FLAGS(TRUST, "--tenant-cache-group", "*=x", "*=y"), "'*' is given twice");
+    refuses(FLAGS("--tenant-cache-group", "a=x"), "no request can be of tenant 'a'");
+}
+
 GV_SUITE("config/terms", GV_CASE(admission_is_on_unless_it_is_turned_off),
          GV_CASE(terms_are_checked_on_both_sides_of_their_limits),
+         GV_CASE(a_tenant_has_one_cache_group_of_up_to_63_bytes),
          GV_CASE(ttft_targets_reach_from_a_millisecond_to_an_hour),
          GV_CASE(each_of_the_most_tenants_is_found_and_one_more_is_refused))

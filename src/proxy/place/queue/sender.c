@@ -108,3 +108,17 @@ struct gv_wait_limit gv_sender_wait_limit(const struct gv_config *config, struct
     shorten(&limit, asked_ms, GV_SENDER_TTL_HEADER);
     return limit;
 }
+
+/* No engine takes a salt where it makes images, videos or sound, and some reject unknown fields. */
+struct gv_isolation gv_sender_isolation(const struct gv_config *config, struct gv_slice tenant,
+                                        const struct gv_api_path *route)
+{
+    struct gv_isolation isolation = {.owner = gv_isolation_owner(tenant)};
+    if (tenant.len > 0 && config->tenant_cache_salt && gv_route_needs_slot(route) &&
+        route->work != GV_WORK_MEDIA) {
+        struct gv_slice group = gv_terms_cache_group(config, tenant);
+        isolation.salt_owner = group.len > 0 ? gv_isolation_group(group) : isolation.owner;
+        isolation.has_parameters = strcmp(route->path, "/vertex_generate") == 0;
+    }
+    return isolation;
+}
