@@ -113,6 +113,8 @@ static enum gv_role own_role(void *owner, const struct gv_head *head, struct gv_
 const struct gv_proxy_events gv_node_proxy_events = {.publish = publish,
                                                      .is_ready = is_ready,
                                                      .has_started = has_started,
+                                                     .save_bills = gv_open_bills_save,
+                                                     .load_bills = gv_open_bills_load,
                                                      .local = answer_local,
                                                      .has_route = gv_admin_has_route,
                                                      .rule_of = gv_admin_rule_of,

@@ -270,6 +270,10 @@ void gv_lifecycle_begin(struct gv_node *node);
 /** Close the connections without a drain; the service loop ends when they are closed. */
 void gv_lifecycle_abort(struct gv_node *node, int exit_code);
 
+/** For struct gv_proxy_events; see open_bills.c. */
+bool gv_open_bills_save(const char *dir, struct gv_slice text);
+void gv_open_bills_load(const char *dir, gv_open_bills_fn take, void *taker);
+
 /** For struct gv_mesh_events; called on the mesh thread. */
 void gv_lifecycle_on_synced(void *owner);
 void gv_lifecycle_on_conflict(void *owner, const struct gv_addr *other);

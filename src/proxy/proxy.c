@@ -82,6 +82,7 @@ static void set_gauges(struct gv_proxy *proxy)
 
 static void finish_close(struct gv_proxy *proxy)
 {
+    gv_backgrounds_end(proxy); /* those of requests that have ended since begin_close() */
     set_gauges(proxy);
     gv_registry_watcher_close(&proxy->watcher);
     gv_inbox_close(proxy->inbox);
@@ -111,7 +112,7 @@ static void on_turn_end(void *owner)
             finish_close(proxy);
         }
     } else if (proxy->draining && proxy->listener_count == 0 && !proxy->drained &&
-               gv_exporter_flush(proxy->exporter)) {
+               !gv_backgrounds_delay_stop(proxy) && gv_exporter_flush(proxy->exporter)) {
         proxy->drained = true;
         proxy->on_drained(proxy->drain_owner);
     }
@@ -323,6 +324,10 @@ static void on_tick(void *owner)
     if (proxy->awaits_port) {
         open_port(proxy);
     }
+    if (proxy->restores_bills) {
+        proxy->restores_bills = false;
+        gv_backgrounds_restore(proxy);
+    }
     uint64_t now_ms = gv_loop_now_ms(proxy->loop);
     if (proxy->trims_heap &&
         gv_heap_trim_is_due(&proxy->heap_trim, used_by_requests(), now_ms + 1)) {
@@ -490,6 +495,7 @@ enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *sh
     }
     init(proxy, loop, shared);
     proxy->trims_heap = opened_count == 0;
+    proxy->restores_bills = opened_count == 0;
     snprintf(proxy->label, sizeof proxy->label, "%u", opened_count++);
     set_gauges(proxy);
     set_byte_gauges(proxy);

@@ -138,6 +138,7 @@ struct gv_proxy {
     struct gv_exporter *exporter;  /* owned; NULL without --enable-trace */
     struct gv_heap_trim heap_trim; /* of the first proxy of the process */
     bool trims_heap;
+    bool restores_bills;           /* at its first tick; see background.h */
     uint64_t queued_bytes;         /* for all clients, at the last tick */
     uint64_t date_s;               /* of `date` */
     char date[GV_DATE_TEXT_BYTES]; /* see gv_request_head_date() */

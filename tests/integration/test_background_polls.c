@@ -95,14 +95,14 @@ static void the_second_line_has_the_reported_counts_and_names_the_request(void)
 }
 
 /* In a step, a usual engine generates more than the 50 tokens that the request allows. */
-static void a_response_that_the_engine_has_lost_is_estimated_by_the_time_that_it_ran(void)
+static void a_response_that_the_engine_has_lost_costs_no_output_however_long_it_ran(void)
 {
     begin_with_a_running_response();
     for (int i = 0; i < 3; i++) {
         let_a_step_pass();
     }
     await_bill(404, RUNNING);
-    CU_ASSERT_EQUAL(bills_with(" output_tokens=50 estimated=both "), 1);
+    CU_ASSERT_EQUAL(bills_with(" output_tokens=0 estimated=both "), 1);
     end();
 }
 
@@ -138,6 +138,6 @@ static void a_node_that_stops_bills_a_response_whose_poll_is_unanswered(void)
 
 GV_SUITE("integration/background_polls",
          GV_CASE(the_second_line_has_the_reported_counts_and_names_the_request),
-         GV_CASE(a_response_that_the_engine_has_lost_is_estimated_by_the_time_that_it_ran),
+         GV_CASE(a_response_that_the_engine_has_lost_costs_no_output_however_long_it_ran),
          GV_CASE(the_pause_between_polls_is_a_tenth_of_the_age_of_the_response),
          GV_CASE(a_node_that_stops_bills_a_response_whose_poll_is_unanswered))

@@ -16,6 +16,7 @@ struct gv_spent {
     uint64_t prompt_tokens; /* including the cached tokens */
     uint64_t cached_tokens; /* never estimated; 0 unless has_cached */
     uint64_t output_tokens;
+    uint64_t guessed_tokens; /* further output as guessed from time: for limits, never for bills */
     bool has_cached;
     bool is_prompt_estimated;
     bool is_output_estimated;
@@ -27,7 +28,7 @@ struct gv_spending {
     enum gv_work work;
     uint32_t answer_count;    /* see struct gv_request_size */
     uint64_t prompt_estimate; /* tokens */
-    uint64_t unseen_tokens;   /* estimated output of an answer that is not streamed */
+    uint64_t unseen_tokens;   /* output of an answer that is not streamed, guessed from time */
     bool is_whole;            /* the answer is complete */
     bool is_continued;        /* another worker has continued the answer */
     bool knows_prompt;        /* for a continued answer: the original prompt was counted exactly */

@@ -20,6 +20,9 @@ struct gv_new_id {
     bool is_read; /* nothing more is looked for */
 };
 
+/** The API whose stored items are responses, which may run in the background and have items. */
+enum gv_api gv_stored_response_api(void);
+
 /** Does this request create a stored item, whose id a successful answer has? */
 bool gv_stored_is_made(enum gv_api api, const struct gv_head *head);
 

@@ -38,6 +38,10 @@ struct gv_tenants;
 struct gv_turn_log;
 struct gv_waiters;
 
+/* Gets the `text` of saved bills, and returns whether it is valid. Without `taker`, it only checks.
+ */
+typedef bool (*gv_open_bills_fn)(void *taker, struct gv_slice text);
+
 /* Callbacks to the owner of the proxies. Called on the thread of any loop; must not block. */
 struct gv_proxy_events {
     /** A decision was recorded in the tries: send `operation`, borrowed for the call, to the other
@@ -62,6 +66,10 @@ struct gv_proxy_events {
     bool (*takes_body)(enum gv_method method, const char *path);
     /** Was the node ever ready for requests? Once true, it stays true. NULL: always true. */
     bool (*has_started)(void *owner);
+    /** Keep `text` in the state directory `dir`, and give each such text back once. These two may
+     * block, and are called as the node stops and starts. NULL: nothing is kept. */
+    bool (*save_bills)(const char *dir, struct gv_slice text);
+    void (*load_bills)(const char *dir, gv_open_bills_fn take, void *taker);
 };
 
 /* What all proxies and probes of a node share. Everything is borrowed, and must outlive them. */

@@ -66,9 +66,10 @@ static void count_output(struct gv_spent *spent, const struct gv_usage *usage,
         spent->output_tokens = seen > reported ? seen : reported;
     } else if (is_reported ? spending->is_whole || later_events <= CLOSING_EVENTS : has_no_output) {
         return;
+    } else if (usage->is_stream) {
+        spent->output_tokens += tokens_in(later_events, spending);
     } else {
-        spent->output_tokens +=
-            usage->is_stream ? tokens_in(later_events, spending) : spending->unseen_tokens;
+        spent->guessed_tokens = spending->unseen_tokens;
     }
     spent->is_output_estimated = true;
 }

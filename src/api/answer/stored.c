@@ -4,11 +4,26 @@
 #include "grapevine/api/path.h"
 #include "grapevine/http/splice.h"
 
+enum gv_api gv_stored_response_api(void)
+{
+    return GV_API_RESPONSES;
+}
+
+/* A POST to one of these, or to a path below it such as /v1/images/edits, makes an item. */
+static const char *const media_collections[] = {"/v1/videos", "/v1/meshes", "/v1/images"};
+#define MEDIA_COUNT (sizeof media_collections / sizeof media_collections[0])
+
 bool gv_stored_is_made(enum gv_api api, const struct gv_head *head)
 {
     const char *collection = gv_api_get(api)->collection;
-    return collection != NULL && head->method == GV_METHOD_POST &&
-           gv_slice_is(head->path, collection);
+    if (collection == NULL || head->method != GV_METHOD_POST) {
+        return false;
+    }
+    bool is_made = gv_slice_is(head->path, collection);
+    for (size_t i = 0; gv_api_get(api)->is_opaque && i < MEDIA_COUNT && !is_made; i++) {
+        is_made = gv_slice_starts_with(head->path, media_collections[i]);
+    }
+    return is_made;
 }
 
 bool gv_stored_read_id(struct gv_new_id *new_id, struct gv_slice bytes, struct gv_slice *id)
@@ -44,8 +59,8 @@ const char *gv_stored_find(enum gv_api api, struct gv_slice path, struct gv_slic
 {
     const char *collection = gv_api_get(GV_API_RESPONSES)->collection;
     *id = previous;
-    for (int i = 0; gv_api_get(api)->is_opaque && i < GV_API_COUNT && id->len == 0; i++) {
-        collection = gv_api_specs[i]->collection;
+    for (size_t i = 0; gv_api_get(api)->is_opaque && i <= MEDIA_COUNT && id->len == 0; i++) {
+        collection = i > 0 ? media_collections[i - 1] : collection;
         *id = segment_below(collection, path);
     }
     return id->len <= GV_STORED_ID_BYTES_MAX && gv_path_is_id(*id) ? collection : NULL;

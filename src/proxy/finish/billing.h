@@ -14,8 +14,9 @@
 struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg *leg,
                                  enum gv_outcome outcome);
 
-/** Estimate the output tokens that `worker` has generated for a request of `size`, `ms` after it
- * got the request. The estimate uses the worker's measured speeds of prefill and decode. */
+/** Guess the output tokens that `worker` has generated for a request of `size`, `ms` after it got
+ * the request, from its measured speeds. The request may have waited in the engine all that time,
+ * so this is only for limits. */
 uint64_t gv_billing_estimate_output(const struct gv_load_table *load, uint32_t worker,
                                     const struct gv_request_size *size, uint64_t ms);
 

@@ -223,7 +223,8 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         record.spent = (struct gv_spent){.prompt_tokens = 0};
     }
     log_and_count(request, leg, &record);
-    gv_tenant_limits_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);
+    gv_tenant_limits_settle(request, record.spent.prompt_tokens,
+                            record.spent.output_tokens + record.spent.guessed_tokens);
     if (!gv_gate_is_open(request)) {
         return;
     }

@@ -14,9 +14,6 @@ const checkCount = (what, billed, isEstimate, least, most = least) => {
     `${billed} ${what} tokens are billed${isEstimate ? ' as an estimate' : ''}, and ${least} to ${most} are due`);
 };
 
-const limitOf = ({ max_tokens, max_output_tokens, sampling_params, n = 1, prompt }) =>
-  (max_tokens ?? max_output_tokens ?? sampling_params?.max_new_tokens ?? 0) * n * (Array.isArray(prompt) ? prompt.length : 1);
-
 const isEstimated = (line, part) => [part, 'both'].includes(line.estimated);
 
 // An engine that breaks off between its last token and its counts leaves a whole answer, which needs no retry. The
@@ -56,8 +53,7 @@ export const checkBill = async (soak, exchange) => {
   } else if (request.body.stream) {
     checkCount('output', line.output_tokens, Boolean(line.estimated), verdict.pieceCount, Math.min(computed, usage.output));
   } else {
-    // Only the time tells a node how far such an answer has come, and an engine that is stopped computes nothing.
-    checkCount('output', line.output_tokens, false, 0, isEstimated(line, 'output') ? limitOf(request.body) : computed);
+    checkCount('output', line.output_tokens, false, 0, computed);
   }
 };
 

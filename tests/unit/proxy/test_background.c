@@ -86,7 +86,7 @@ static void only_a_tenants_stored_response_without_counts_is_followed(void)
     end();
 }
 
-static void tokens_stay_reserved_until_a_stopping_node_bills_the_time_that_has_passed(void)
+static void the_time_that_has_passed_counts_for_the_limit_and_not_for_the_bill(void)
 {
     struct gv_token_limit limit;
     begin_with_a_worker(1);
@@ -102,21 +102,22 @@ static void tokens_stay_reserved_until_a_stopping_node_bills_the_time_that_has_p
     gv_backgrounds_end(&proxy);
     CU_ASSERT_EQUAL(proxy.background_count, 0);
     CU_ASSERT_DOUBLE_EQUAL(gv_token_limiter_left(shared.token_limiter, &limit), 900, 0);
-    assert_billed("limited", 1, 70, 30);
+    assert_billed("limited", 1, 70, 5);
     end();
 }
 
-static void the_estimate_covers_the_time_since_the_worker_got_the_request(void)
+static void the_guess_covers_the_time_since_the_worker_got_the_request(void)
 {
-    struct gv_usage_totals_row row = {.tenant = "timed", .name = "m"};
-    begin_with_a_worker(1);
-    end_request("timed");
+    struct gv_token_limit limit;
+    begin_with_a_worker(10);
+    CU_ASSERT_FATAL(gv_limit_rules_tokens(&config, gv_slice_text("limited"), &limit));
+    end_request("limited");
+    CU_ASSERT_EQUAL(gv_tenant_limits_reserve(request), GV_PROBLEM_NONE);
     request->prompt.size.max_tokens = 0;
     CU_ASSERT(follow());
     gv_backgrounds_end(&proxy);
-    gv_usage_totals_each(GV_USAGE_TOTALS_MODELS, gv_loop_now_ms(proxy.loop), copy_row, &row);
-    GV_ASSERT_BETWEEN(row.counts[GV_USAGE_TOTALS_OUTPUT], 1000,
-                      (gv_clock_us() - call.leg.upstream.sent_us) / 1000);
+    uint64_t guessed = (uint64_t)(900 - gv_token_limiter_left(shared.token_limiter, &limit));
+    GV_ASSERT_BETWEEN(guessed, 100, (gv_clock_us() - call.leg.upstream.sent_us) / 10000);
     end();
 }
 
@@ -143,44 +144,42 @@ static void a_response_is_billed_at_once_when_its_worker_is_gone(void)
     CU_ASSERT(follow());
     CU_ASSERT_EQUAL(gv_registry_remove(shared.registry, gv_slice_text("http://w")), GV_OK);
     gv_backgrounds_tick(&proxy, gv_loop_now_ms(proxy.loop));
-    assert_billed("orphan", 1, 100, 30);
+    assert_billed("orphan", 1, 100, 5);
     end();
 }
 
-static void a_response_that_cannot_be_followed_costs_the_most_that_it_may_generate(void)
+static void a_tenants_response_is_refused_if_it_cannot_be_followed(void)
 {
     begin_with_a_worker(1);
-    proxy.background_count = GV_BACKGROUND_MAX - 1;
     end_request("many");
-    CU_ASSERT(follow());
-    request->prompt.size.max_tokens = 1;
-    CU_ASSERT_FALSE(follow());
-    CU_ASSERT_EQUAL(record.spent.output_tokens, 1);
-    gv_backgrounds_end(&proxy);
-    proxy.closing = true;
-    request->prompt.size.max_tokens = 0;
-    CU_ASSERT_FALSE(follow());
-    CU_ASSERT_EQUAL(record.spent.output_tokens, GV_TOKEN_LIMITER_ANSWER_MAX);
+    request->prompt.is_background = true;
+    proxy.background_count = GV_BACKGROUND_MAX - 1;
+    CU_ASSERT(gv_background_has_room(request));
+    proxy.background_count += 1;
+    CU_ASSERT_FALSE(gv_background_has_room(request));
+    request->prompt.is_background = false;
+    CU_ASSERT(gv_background_has_room(request));
     end();
 }
 
 static void when_memory_runs_out_a_response_is_not_followed(void)
 {
     begin_with_a_worker(1);
-    for (uint64_t nth = 1; nth <= 5; nth++) { /* It takes one allocation, and one for each text. */
+    for (uint64_t nth = 1; nth <= 6; nth++) { /* It takes one allocation, and one for each text. */
         end_request("poor");
         gv_mem_fail_nth(nth);
         CU_ASSERT_FALSE(follow());
         gv_mem_fail_nth(0);
-        CU_ASSERT_EQUAL(record.spent.output_tokens, 30);
+        CU_ASSERT_EQUAL(record.spent.output_tokens, 5);
+        CU_ASSERT_EQUAL(record.spent.guessed_tokens, 30);
     }
     end();
 }
 
 GV_SUITE("proxy/background", GV_CASE(only_a_tenants_stored_response_without_counts_is_followed),
-         GV_CASE(tokens_stay_reserved_until_a_stopping_node_bills_the_time_that_has_passed),
-         GV_CASE(the_estimate_covers_the_time_since_the_worker_got_the_request),
+         GV_CASE(the_time_that_has_passed_counts_for_the_limit_and_not_for_the_bill),
+         GV_CASE(the_guess_covers_the_time_since_the_worker_got_the_request),
          GV_CASE(a_silent_engine_is_given_up_and_its_response_costs_at_least_the_first_estimate),
          GV_CASE(a_response_is_billed_at_once_when_its_worker_is_gone),
-         GV_CASE(a_response_that_cannot_be_followed_costs_the_most_that_it_may_generate),
+         GV_CASE(a_tenants_response_is_refused_if_it_cannot_be_followed),
          GV_CASE(when_memory_runs_out_a_response_is_not_followed))

@@ -79,12 +79,14 @@ static void reported_counts_are_billed_as_they_are(void)
     end();
 }
 
-static void a_client_that_leaves_pays_for_all_answers_that_were_generated_meanwhile(void)
+static void a_guess_from_time_counts_for_limits_and_is_not_billed(void)
 {
     begin_with_chat();
-    ASSERT_BILL(GV_OUTCOME_CLIENT_GONE, 100, 30, "both");
+    ASSERT_BILL(GV_OUTCOME_CLIENT_GONE, 100, 0, "both");
+    CU_ASSERT_EQUAL(bill(GV_OUTCOME_CLIENT_GONE).guessed_tokens, 30);
     request->prompt.size.answer_count = 4;
-    ASSERT_BILL(GV_OUTCOME_CLIENT_GONE, 100, 120, "both");
+    ASSERT_BILL(GV_OUTCOME_CLIENT_GONE, 100, 0, "both");
+    CU_ASSERT_EQUAL(bill(GV_OUTCOME_CLIENT_GONE).guessed_tokens, 120);
     end();
 }
 
@@ -92,7 +94,7 @@ static void unseen_output_follows_the_time_since_the_request_was_sent(void)
 {
     begin_with_chat();
     request->prompt.size.max_tokens = 0;
-    uint64_t tokens = bill(GV_OUTCOME_CLIENT_GONE).output_tokens;
+    uint64_t tokens = bill(GV_OUTCOME_CLIENT_GONE).guessed_tokens;
     GV_ASSERT_BETWEEN(tokens, 1000, (gv_clock_us() - call.leg.upstream.sent_us) / 1000);
     end();
 }
@@ -102,9 +104,11 @@ static void only_text_that_is_not_streamed_is_estimated_by_time(void)
     begin_with_chat();
     request->plan.stream = true;
     ASSERT_BILL(GV_OUTCOME_CLIENT_GONE, 100, 0, "both");
+    CU_ASSERT_EQUAL(bill(GV_OUTCOME_CLIENT_GONE).guessed_tokens, 0);
     request->plan.stream = false;
     request->route = gv_route_of(GV_METHOD_POST, gv_slice_text("/v1/audio/speech"));
     ASSERT_BILL(GV_OUTCOME_CLIENT_GONE, 100, 0, "both");
+    CU_ASSERT_EQUAL(bill(GV_OUTCOME_CLIENT_GONE).guessed_tokens, 0);
     request->route = gv_route_of(GV_METHOD_POST, gv_slice_text("/v1/embeddings"));
     ASSERT_BILL(GV_OUTCOME_CLIENT_GONE, 100, 0, "prompt");
     end();
@@ -117,10 +121,10 @@ static void a_pair_whose_decode_worker_has_not_got_the_request_bills_only_the_pr
     decode.endpoint = NULL;
     struct gv_spent spent = gv_billing_close(request, &decode, GV_OUTCOME_CLIENT_GONE);
     CU_ASSERT_EQUAL(spent.prompt_tokens, 100);
-    CU_ASSERT_EQUAL(spent.output_tokens, 0);
+    CU_ASSERT_EQUAL(spent.output_tokens + spent.guessed_tokens, 0);
     decode = call.leg;
     decode.upstream.sent_us = 0;
-    CU_ASSERT_EQUAL(gv_billing_close(request, &decode, GV_OUTCOME_CLIENT_GONE).output_tokens, 0);
+    CU_ASSERT_EQUAL(gv_billing_close(request, &decode, GV_OUTCOME_CLIENT_GONE).guessed_tokens, 0);
     end();
 }
 
@@ -291,7 +295,7 @@ static void an_upload_is_estimated_by_its_size_if_its_path_is_known_to_run_a_mod
 GV_SUITE("proxy/billing",
          GV_CASE(estimated_output_is_the_time_after_prefill_for_each_answer_up_to_its_limit),
          GV_CASE(reported_counts_are_billed_as_they_are),
-         GV_CASE(a_client_that_leaves_pays_for_all_answers_that_were_generated_meanwhile),
+         GV_CASE(a_guess_from_time_counts_for_limits_and_is_not_billed),
          GV_CASE(unseen_output_follows_the_time_since_the_request_was_sent),
          GV_CASE(only_text_that_is_not_streamed_is_estimated_by_time),
          GV_CASE(a_pair_whose_decode_worker_has_not_got_the_request_bills_only_the_prompt),

@@ -128,6 +128,7 @@ void gv_provider_limits_settle(struct gv_request *request, struct gv_spent spent
     if (charge == NULL) {
         return;
     }
+    spent.output_tokens += spent.guessed_tokens;
     bool was_accepted =
         leg->upstream.sent_us > 0 && (leg->head_at_ms == 0 || leg->answer.status < 400);
     if (was_accepted && spent.prompt_tokens == 0) {
