@@ -89,7 +89,7 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
         probe->trie_count -= 1;
     }
     for (; gv_tries_key(tries, probe->trie_count, key); probe->trie_count++) {
-        if (is_unlisted(view, key)) {
+        if (is_unlisted(view, key) && !gv_key_is_of_owners(key)) {
             gv_activity_miss_model(probe->shared->activity, now_ms);
         }
     }

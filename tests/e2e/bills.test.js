@@ -1,18 +1,19 @@
 // All that an engine computes for a tenant is billed: on every path, for every shape of request, however it ends.
 import assert from 'node:assert/strict';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { after, test } from 'node:test';
 import { answerTo } from './answers.js';
-import { startEngine } from './cluster.js';
+import { inMesh, startEngine, startReadyNode } from './cluster.js';
 import { jsonLinesOf, makeFolder } from './files.js';
 import { stop } from './programs.js';
 import { events, json, lines, plain, startStandIn } from './stand_in.js';
 import { fast, model, routes, startTenantNode, textOf } from './tenancy.js';
 import { APIS, PATHS, control, logOf, question } from './turns.js';
 import { until } from './until.js';
-import { bearer, metricsOf } from './views.js';
+import { bearer, metricsOf, statsOf } from './views.js';
 
 const standIn = await startStandIn({ after });
-const node = await startTenantNode({ after }, '--worker-urls', standIn.url, '--tenant-token-limit', '*=2000');
+const node = await startTenantNode({ after }, '--worker-urls', standIn.url, '--tenant-token-limit', '*=2000', '--tenant-shared-ids', 'resp_1');
 const text = textOf(1500);
 const messages = [{ role: 'user', content: text }];
 const isNear = (value, wanted) => Math.abs(value - wanted) <= wanted / 4;
@@ -186,21 +187,84 @@ test('a response in the background is billed once when it ends, whether it is fe
   assert.match(await metricsOf(own), /gv_tenant_tokens_total\{[^}]*output[^}]*\} 40\n/);
 });
 
-test('a response in the background that is cancelled, or outlives the node, is billed as an estimate', async (t) => {
-  const engine = await startEngine(t, '--kind', 'vllm', '--store', ...fast, '--decode-ms', '100'); // No response ends by itself.
+test('a client that leaves a request in the queue of its engine pays for no output', async (t) => {
+  const engine = await startStandIn(t);
   const own = await startTenantNode(t, '--worker-urls', engine.url);
-  const begin = () => own.send('a', '/v1/responses', { input: text, background: true, max_output_tokens: 100000 });
-  const [cancelled, running] = [await begin(), await begin()];
-  assert.equal((await own.send('a', `/v1/responses/${(await cancelled.json()).id}/cancel`, {})).status, 200);
-  await own.billOf(cancelled, 2);
-  await stop(own);
-  for (const response of [cancelled, running]) {
-    const [prompt, , estimated] = await own.billOf(response, 2);
-    assert.ok(isNear(prompt, 1500) && estimated === 'both', `${prompt} ${estimated}`);
+  for (const { path } of routes.filter(({ computes }) => computes === 'text')) {
+    const leaving = new AbortController();
+    // A guess from time is what is tested, so time must pass.
+    engine.answer = () => setTimeout(() => leaving.abort(), 100);
+    const headers = { ...bearer('key-a'), 'x-request-id': path };
+    const body = { prompt: 'a', stream: false, max_tokens: 4000 };
+    await assert.rejects(own.send('a', path, body, { signal: leaving.signal, headers }));
+    assert.equal((await own.billOf({ id: path }))[1], 0, path);
   }
 });
 
-test('beyond 4,096 responses in the background, the next is billed at once', async (t) => {
+const inBackground = { input: text, background: true, max_output_tokens: 4000 };
+const answerWith = (engine, status, more) => {
+  engine.answer = json({ id: 'resp_1', status, ...more });
+};
+const finish = (engine) => answerWith(engine, 'completed', { usage: { input_tokens: 1400, output_tokens: 4000 } });
+
+test('a node that stops waits for a response in the background, and bills all of it', async (t) => {
+  const engine = await startStandIn(t);
+  const own = await startTenantNode(t, '--worker-urls', engine.url);
+  answerWith(engine, 'queued');
+  const response = await own.send('a', '/v1/responses', inBackground);
+  const stopped = stop(own);
+  await until('the port is closed', () => fetch(`${own.url}/liveness`).then(() => false, () => true));
+  finish(engine);
+  await stopped;
+  assert.deepEqual(await own.billOf(response, 2), [1400, 4000, '']);
+});
+
+for (const [name, flags] of [['alone', []], ['of a cluster', [...inMesh('a'), '--shutdown-grace-period-secs', '0']]]) {
+  test(`a node ${name} bills the responses that have outlasted it once, after its restart`, async (t) => {
+    const [engine, state, log] = [await startStandIn(t), makeFolder(), `${makeFolder()}/log`];
+    const start = () => startReadyNode(t, '--worker-urls', engine.url, '--tenant-api-keys', 'a@ci:key-a', '--state-dir', state,
+      '--threads', '2', '--log-json', '--access-log', log, ...flags);
+    const bills = () => jsonLinesOf(log, '"method":"GET","path":"/v1/responses/')
+      .map((line) => [line.request_id, line.tenant, line.api_key, line.model, line.prompt_tokens, line.output_tokens]).sort();
+    const ids = Array.from({ length: 8 }, (_, number) => `job-${number}`);
+    const first = await start();
+    answerWith(engine, 'queued');
+    for (const id of ids) {
+      const headers = { ...bearer('key-a'), 'x-request-id': id };
+      await answerTo(first.url, { path: '/v1/responses', headers, agent: false }, (sent) => sent.end(JSON.stringify({ model, ...inBackground })));
+    }
+    await stop(first);
+    await stop(await start()); // They outlast this one too.
+    finish(engine);
+    const third = await start();
+    await until('the bills', () => bills().length >= ids.length);
+    await stop(third);
+    assert.deepEqual(bills(), ids.map((id) => [id, 'a', 'ci', model, 1400, 4000]));
+    assert.deepEqual(readdirSync(state).filter((file) => file.startsWith('open-bills')), []);
+  });
+}
+
+test('a file of open bills that is damaged or of a later release stays, and the node says so', async (t) => {
+  const state = makeFolder();
+  const texts = ['{"version":1,"bills":[{', '{"version":2,"bills":[]}', '{"version":1,"bills":[{"path":"/"}]}'];
+  texts.forEach((content, number) => writeFileSync(`${state}/open-bills-${number}.json`, content));
+  const own = await startReadyNode(t, '--worker-urls', standIn.url, '--state-dir', state);
+  await own.logged(/(bills\.unrestored[^]*){3}/);
+  assert.equal(readdirSync(state).filter((file) => file.startsWith('open-bills')).length, 3);
+});
+
+test('a response in the background that is cancelled costs only its prompt', async (t) => {
+  const engine = await startEngine(t, '--kind', 'vllm', '--store', ...fast, '--decode-ms', '100'); // No response ends by itself.
+  const own = await startTenantNode(t, '--worker-urls', engine.url);
+  const response = await own.send('a', '/v1/responses', { ...inBackground, max_output_tokens: 100000 });
+  const { id } = await response.json();
+  await until('the node has seen it run', async () => (await statsOf(engine)).stored_requests >= 3);
+  assert.equal((await own.send('a', `/v1/responses/${id}/cancel`, {})).status, 200);
+  const [prompt, output, estimated] = await own.billOf(response, 2);
+  assert.ok(isNear(prompt, 1500) && output === 0 && estimated === 'both', `${prompt} ${output} ${estimated}`);
+});
+
+test('beyond 4,096 responses in the background, the next is refused', async (t) => {
   let made = 0;
   const polled = new Set();
   standIn.answer = (response, request) => {
@@ -212,8 +276,7 @@ test('beyond 4,096 responses in the background, the next is billed at once', asy
   const fill = () => answerTo(own.url, { path: '/v1/responses', headers: bearer('key-a') }, (sent) => sent.end(JSON.stringify(body)));
   for (let round = 0; round < 65; round++) await Promise.all(Array.from({ length: 63 }, fill));
   assert.equal((await own.bill('a', '/v1/responses', body))[1], 0);
-  assert.equal((await own.bill('a', '/v1/responses', body))[1], 700);
+  assert.equal((await own.send('a', '/v1/responses', body)).status, 503);
   // A response that is not polled for a minute is billed as an estimate, so all must get their turn.
   await until('the node has polled each response', () => polled.size === 4096);
-  await stop(own);
 });

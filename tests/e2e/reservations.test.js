@@ -7,6 +7,7 @@ import { until } from './until.js';
 
 const standIn = await startStandIn({ after });
 const nodes = await startTenantCluster({ after }, '--worker-urls', standIn.url, '--disable-retries', '--admission', 'off',
+  '--tenant-shared-ids', 'resp_1',
   '--tenant-token-limit', '*=10000', 'long=20000');
 let tenants = 0;
 const fresh = () => `tenant-${++tenants}`;

@@ -21,6 +21,7 @@ const options = {
   ...providerOptions(provider),
   tenant_api_keys: keysOf('a', 'tuner', 'paying', 'all', 'prefix', 'barred', 'unlisted'),
   tenant_models: lists,
+  tenant_shared_ids: ['resp_0', 'resp_1'],
   trust_tenant_header: true,
   model_alias: ['to-secret=secret', 'to-open=open', 'to-cloud=cloud', 'to-base=base', 'any-*=secret'],
   model_split: ['mixed=secret:9', 'mixed=cloud:9', 'mixed=open:1'],
@@ -56,6 +57,21 @@ test('on every route, a hidden model is answered like an unknown one, and a spli
       assert.deepEqual(reached(), ['open'], path);
     }
   }
+});
+
+test('once lists exist, a tenant without one gets no model on any route, and is told the step', async (t) => {
+  const own = await startNodeWith(t, [secret, open], { tenant_api_keys: keysOf('a', 'unlisted'), tenant_models: ['a=*'], trust_tenant_header: true });
+  await own.logged(/tenant 'unlisted' has no list, and so no model; add unlisted=MODEL/);
+  for (const caller of [as('unlisted'), byHeader('stranger')]) {
+    for (const { path } of routes.filter((route) => !route.path.includes('resp_1'))) {
+      const answer = await own.ask(caller, path, bodyOf('open'));
+      assert.equal(answer.status, 404, path);
+      assert.match(answer.json.error.message, /--tenant-models TENANT=MODEL/, path);
+      await own.ask(caller, path, bodyOf(undefined));
+    }
+    assert.deepEqual([await modelsOf(caller, own), reached()], [[], []]);
+  }
+  assert.deepEqual(await modelsOf(as('a'), own), ['open', 'secret']);
 });
 
 test('a request without a model goes only to workers of allowed models', async () => {

@@ -89,9 +89,10 @@
       "No worker lists the model and no rule has that name, or the caller may not use the model.", \
       "Use a name from `GET /v1/models`, or add a worker, an alias or --tenant-models for it.")    \
     X(NOT_STORED, 404, "invalid_request_error", "not_stored",                                      \
-      "nothing is stored under this id for this tenant",                                           \
-      "A tenant names a stored response that another tenant has made.",                            \
-      "Use a key of the tenant that made it.")                                                     \
+      "nothing is stored under this id for this tenant; an operator can share an id with "         \
+      "--tenant-shared-ids",                                                                       \
+      "A tenant names a stored response, video or other item that is not known to be its own.",    \
+      "Use a key of the tenant that made it, or list the id in --tenant-shared-ids.")              \
     X(NO_WORKER_ID, 404, "invalid_request_error", "WORKER_NOT_FOUND", "no worker has this id",     \
       "No worker has the id in the path. It is sent in the form of [the last "                     \
       "table](#codes-of-single-routes).",                                                          \

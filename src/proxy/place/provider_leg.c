@@ -8,10 +8,10 @@
 
 /* The node must be able to set the model, which it cannot guarantee in a form or an upload. A
  * request about a stored response goes only to the provider that is known to have it, since other
- * applications may share the account. */
+ * applications may share the account. The same holds for its other items: see ownership.h. */
 static bool has_fit_body(const struct gv_request *request)
 {
-    if (request->upload.is_open || request->upload.is_chunked) {
+    if (request->upload.is_open || request->upload.is_chunked || request->stored.stays_here) {
         return false;
     }
     const struct gv_client *client = request->client;

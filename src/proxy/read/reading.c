@@ -1,12 +1,13 @@
 /* reading.c - see reading.h. */
 #include "proxy/read/reading.h"
 
+#include "proxy/finish/background.h"
 #include "proxy/names/model_wait.h"
 #include "proxy/pd/side_choice.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/limits/tenant_limits.h"
+#include "proxy/read/owners/ownership.h"
 #include "proxy/read/planning.h"
-#include "proxy/read/stored_response.h"
 
 static enum gv_phase_result refuse(enum gv_problem problem, struct gv_retry_event *failure)
 {
@@ -16,17 +17,23 @@ static enum gv_phase_result refuse(enum gv_problem problem, struct gv_retry_even
 
 /* May the tenant send the request as it is planned? Asking again for the same plan costs nothing.
  */
-static enum gv_problem admit(struct gv_request *request)
+static enum gv_phase_result admit(struct gv_request *request, struct gv_retry_event *failure)
 {
     if (request->reading.problem != GV_PROBLEM_NONE) {
-        return request->reading.problem;
+        return refuse(request->reading.problem, failure);
     }
-    if (gv_stored_response_is_foreign(request)) {
-        return GV_PROBLEM_NOT_STORED;
+    enum gv_phase_result result = gv_ownership_check(request);
+    if (result != GV_PHASE_DONE) {
+        return result == GV_PHASE_FAILED ? refuse(GV_PROBLEM_NOT_STORED, failure) : result;
+    }
+    if (!gv_background_has_room(request)) {
+        gv_request_set_detail(request, "too many responses are running in the background");
+        return refuse(GV_PROBLEM_OVERLOADED, failure);
     }
     /* At the limit of a provider's model, model_choice.c looks for another model. */
     bool has_choice = request->plan.provider != NULL && request->model_plans != NULL;
-    return has_choice ? GV_PROBLEM_NONE : gv_tenant_limits_reserve(request);
+    enum gv_problem problem = has_choice ? GV_PROBLEM_NONE : gv_tenant_limits_reserve(request);
+    return problem == GV_PROBLEM_NONE ? GV_PHASE_DONE : refuse(problem, failure);
 }
 
 enum gv_phase_result gv_reading_start(struct gv_request *request, struct gv_retry_event *failure)
@@ -58,9 +65,9 @@ enum gv_phase_result gv_reading_resume(struct gv_request *request, struct gv_ret
         }
     }
     /* The wait for a model can make engines load it, so the limits come first. */
-    enum gv_problem problem = admit(request);
-    if (problem != GV_PROBLEM_NONE) {
-        return refuse(problem, failure);
+    enum gv_phase_result result = admit(request, failure);
+    if (result != GV_PHASE_DONE) {
+        return result;
     }
     if (gv_model_wait_continues(request)) {
         return GV_PHASE_WAITING;
@@ -76,6 +83,5 @@ enum gv_phase_result gv_reading_resume(struct gv_request *request, struct gv_ret
     if (gv_planning_is_running(request)) {
         return GV_PHASE_WAITING;
     }
-    problem = admit(request);
-    return problem == GV_PROBLEM_NONE ? GV_PHASE_DONE : refuse(problem, failure);
+    return admit(request, failure);
 }

@@ -8,6 +8,7 @@
 #include "proxy/place/leg_ranks.h"
 #include "proxy/read/body.h"
 #include "proxy/read/limits/tenant_limits.h"
+#include "proxy/read/owners/owner_index.h"
 #include "proxy/send/abort.h"
 #include <stdio.h>
 
@@ -212,6 +213,9 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
                                    .worker = leg->worker,
                                    .target = gv_leg_target(leg)};
     gv_stored_response_set_record(request, now);
+    if (!shows_owner) {
+        gv_owner_index_record(request, id);
+    }
     if (request->prompt.is_background) {
         keep_background_id(request, id);
     }
@@ -245,25 +249,12 @@ enum gv_err gv_stored_response_add_id(struct gv_request *request, const struct g
     return err;
 }
 
-bool gv_stored_response_is_foreign(struct gv_request *request)
+bool gv_stored_response_has_owner(struct gv_request *request, struct gv_slice id)
 {
-    const struct gv_client *client = request->client;
-    struct gv_slice id;
-    if (gv_stored_find(client->api, client->head.path, request->prompt.previous, &id) == NULL) {
-        return false;
-    }
-    struct gv_slice tenant = gv_tenant_limits_tenant(request);
-    if (tenant.len == 0) {
-        return false;
-    }
-    bool is_own_id = gv_isolation_is_own_id(id);
-    if (is_own_id && gv_isolation_is_owner(id, gv_isolation_owner(tenant))) {
-        return false;
-    }
     const struct gv_proxy_shared *shared = request->proxy->shared;
-    struct gv_stored_chain chain = chain_of(shared, id, tenant);
-    uint32_t depth = look_up(shared, gv_proxy_view(request->proxy), chain).depth;
-    return is_own_id ? depth < chain.count : depth == chain.count - 1;
+    struct gv_stored_chain chain = chain_of(shared, id, gv_tenant_limits_tenant(request));
+    return id.len <= GV_STORED_ID_BYTES_MAX &&
+           look_up(shared, gv_proxy_view(request->proxy), chain).depth == chain.count;
 }
 
 /* ---- binding a plan to an engine ---- */
@@ -421,6 +412,11 @@ bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done)
                                             request->prompt.previous, &id);
     if (collection == NULL || gv_stored_response_bind(proxy->shared, gv_proxy_view(proxy), id,
                                                       &request->plan, request->model_plans)) {
+        return false;
+    }
+    const struct gv_worker *holder = gv_owner_index_find(request, id);
+    if (holder != NULL) {
+        bind(&request->plan, request->model_plans, holder);
         return false;
     }
     bool is_busy =

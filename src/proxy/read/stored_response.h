@@ -14,11 +14,9 @@
  * id is recorded at the rank that has computed the response too, and a request that continues it
  * goes there (routing/filter/targets.h). That entry ages with the rank's cache.
  *
- * A tenant may access only its own responses. Where the node can choose the id, the id encodes its
- * owner (isolation.h). Where the engine chooses it, a chain of three blocks is recorded: the id, a
- * marker "owned", and the tenant's name. If the chain of a later request matches exactly two
- * blocks, the response belongs to another tenant. This protection lasts as long as the tries keep
- * the entry.
+ * A tenant may access only its own responses: see ownership.h. Nodes of version 0.7.0 know the
+ * owner of an id that an engine has chosen only from a chain of three blocks: the id, a marker
+ * "owned", and the tenant's name. So that chain is still recorded and honored.
  *
  * One thread.
  */
@@ -46,8 +44,8 @@ void gv_stored_response_set_record(struct gv_request *request, struct gv_stored_
 GV_MUST_USE enum gv_err gv_stored_response_add_id(struct gv_request *request,
                                                   const struct gv_worker *worker);
 
-/** Does the request of a tenant name a stored response of another tenant? */
-bool gv_stored_response_is_foreign(struct gv_request *request);
+/** Does a chain of three blocks give the response `id` to the tenant that the request has? */
+bool gv_stored_response_has_owner(struct gv_request *request, struct gv_slice id);
 
 /** Restrict `plan` to the engine that has stored the response `id` according to the tries, and
  * `model_plans`, which may be NULL, to the model of that engine. false: the tries name no engine

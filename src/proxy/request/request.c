@@ -29,6 +29,7 @@
 #include "proxy/place/placing.h"
 #include "proxy/place/waiting.h"
 #include "proxy/read/limits/gate.h"
+#include "proxy/read/owners/ownership.h"
 #include "proxy/read/planning.h"
 #include "proxy/read/reading.h"
 #include "proxy/read/stored_response.h"
@@ -236,7 +237,7 @@ static void on_wake(struct gv_request *request)
         if (request->client->state == GV_CLIENT_BUSY) { /* otherwise the connection is closing */
             place(request);
         }
-    } else if (gv_model_wait_is_running(request)) {
+    } else if (gv_model_wait_is_running(request) || gv_ownership_is_waiting(request)) {
         on_body_read(request);
     } else if (gv_gate_is_open(request)) {
         gv_request_report(request, gv_leg_events_tick(request));

@@ -136,8 +136,11 @@ struct gv_stored_record {
 struct gv_stored_response {
     struct gv_stored_lookup *lookup; /* owned: the search for the engine that has it; NULL: none */
     struct gv_stored_record record;
-    char *background_id; /* owned: the id of a response that outlives the request; NULL: none */
-    bool has_own_id;     /* the node has put an id into the body, which all attempts use */
+    char *background_id;     /* owned: the id of a response that outlives the request; NULL: none */
+    uint64_t waits_since_ms; /* for the record of an owner, see ownership.h; 0: it does not wait */
+    bool is_checked;         /* its tenant may use all that it names */
+    bool stays_here;         /* it names an item that its tenant does not own at any provider */
+    bool has_own_id;         /* the node has put an id into the body, which all attempts use */
 };
 
 /* The request's state at the node's concurrency limit; see gate.h. */

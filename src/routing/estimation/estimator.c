@@ -76,7 +76,7 @@ static uint64_t largest_trie(struct gv_estimator *estimator, uint32_t index)
     uint64_t most = 0;
     char key[GV_KEY_MAX];
     for (uint32_t i = 0; gv_tries_key(tries, i, key); i++) {
-        uint64_t blocks = gv_tries_live_blocks(tries, key, index);
+        uint64_t blocks = gv_key_is_of_owners(key) ? 0 : gv_tries_live_blocks(tries, key, index);
         most = blocks > most ? blocks : most;
     }
     return most;

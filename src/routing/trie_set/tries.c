@@ -199,7 +199,8 @@ uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t
     for (uint32_t i = 0; i < gv_tries_trie_count(tries); i++) {
         blocks += blocks_since(gv_tries_at(tries, i), worker, stamp);
     }
-    return blocks;
+    uint64_t owned = blocks_since(gv_tries_find(tries, GV_KEY_OWNERS), worker, stamp);
+    return blocks > owned ? blocks - owned : 0;
 }
 
 uint32_t gv_tries_grain_s(struct gv_tries *tries, uint32_t worker, uint32_t stamp)

@@ -93,6 +93,9 @@ uint32_t gv_tries_evict(struct gv_tries *tries, uint32_t worker, uint32_t stamp,
     for (uint32_t i = 0; i < gv_tries_trie_count(tries) && sweep.made < sweep.max; i++) {
         struct gv_keyed_trie *keyed = gv_tries_at(tries, i);
         uint32_t cut;
+        if (gv_key_is_of_owners(keyed->key)) {
+            continue;
+        }
         gv_rwlock_write(&keyed->lock);
         if (gv_watermarks_cut_at(gv_trie_watermarks(gv_keyed_trie_get(keyed)), worker, stamp,
                                  &cut)) {
@@ -104,8 +107,12 @@ uint32_t gv_tries_evict(struct gv_tries *tries, uint32_t worker, uint32_t stamp,
 }
 
 /* The blocks that a worker may have in this trie, ghosts included. */
-static uint64_t allowed_blocks(const struct gv_tries *tries, bool is_retired, uint32_t worker)
+static uint64_t allowed_blocks(const struct gv_tries *tries, const struct gv_keyed_trie *keyed,
+                               bool is_retired, uint32_t worker)
 {
+    if (gv_key_is_of_owners(keyed->key)) {
+        return tries->limits.worker_blocks;
+    }
     uint64_t capacity = gv_tries_capacity(tries, worker);
     uint64_t percent = tries->limits.ghost_percent;
     uint64_t ghosts = capacity / 100 * percent + capacity % 100 * percent / 100;
@@ -120,7 +127,7 @@ static void limit_ghosts(struct gv_tries *tries, struct gv_keyed_trie *keyed, st
     uint32_t withdrawals = gv_tries_withdrawals(tries);
     bool is_current =
         keyed->sweep.ghosts_at_s == sweep->wall_s && keyed->sweep.withdrawals == withdrawals;
-    if (tries->limits.ghost_percent == 0 || is_current) {
+    if (tries->limits.ghost_percent == 0 || is_current || gv_key_is_of_owners(keyed->key)) {
         return;
     }
     keyed->sweep.withdrawals = withdrawals;
@@ -158,7 +165,7 @@ static bool find_excess(struct gv_tries *tries, struct gv_keyed_trie *keyed, boo
     const struct gv_watermarks *watermarks = gv_trie_watermarks(gv_keyed_trie_get(keyed));
     for (; *worker < watermarks->room && !is_over; *worker += is_over ? 0 : 1) {
         const struct gv_watermark *row = watermarks->rows[*worker];
-        is_over = row != NULL && row->live > allowed_blocks(tries, is_retired, *worker);
+        is_over = row != NULL && row->live > allowed_blocks(tries, keyed, is_retired, *worker);
     }
     gv_rwlock_unlock(&keyed->lock);
     return is_over;
@@ -182,7 +189,7 @@ static void enforce_capacity(struct gv_tries *tries, struct gv_keyed_trie *keyed
     gv_rwlock_unlock(&keyed->lock);
     sweep->rows_left -= rows < sweep->rows_left ? rows : sweep->rows_left;
     for (; sweep->made < sweep->max && find_excess(tries, keyed, is_retired, &worker); worker++) {
-        evict(tries, keyed, worker, allowed_blocks(tries, is_retired, worker),
+        evict(tries, keyed, worker, allowed_blocks(tries, keyed, is_retired, worker),
               is_retired ? GV_WATERMARK_REMOVED : GV_WATERMARK_CAPACITY, sweep);
         has_excess = true;
     }
@@ -326,7 +333,7 @@ void gv_tries_set_served(struct gv_tries *tries, const char *key, bool is_served
 {
     struct gv_keyed_trie *keyed = gv_tries_find(tries, key);
     uint32_t wall_s = gv_stamp_from_wall_ms(wall_ms);
-    if (keyed == NULL) {
+    if (keyed == NULL || gv_key_is_of_owners(key)) {
         return;
     }
     uint32_t since_s = atomic_load_explicit(&keyed->unserved_since_s, memory_order_relaxed);
@@ -350,7 +357,7 @@ static void retire_unused(struct gv_tries *tries, const struct sweep *sweep)
         if (atomic_load_explicit(&keyed->is_retired, memory_order_relaxed)) {
             return; /* it will make room */
         }
-        if (used_at_s < oldest_s) {
+        if (used_at_s < oldest_s && !gv_key_is_of_owners(keyed->key)) {
             oldest = keyed;
             oldest_s = used_at_s;
         }

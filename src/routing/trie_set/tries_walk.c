@@ -41,16 +41,18 @@ void gv_tries_stats(struct gv_tries *tries, struct gv_tries_stats *stats)
 
 uint32_t gv_tries_trees(struct gv_tries *tries, struct gv_tries_tree *trees, uint32_t max_count)
 {
-    uint32_t count = gv_tries_trie_count(tries);
-    count = count < max_count ? count : max_count;
-    for (uint32_t i = 0; i < count; i++) {
+    uint32_t total = gv_tries_trie_count(tries);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < total && count < max_count; i++) {
         struct gv_keyed_trie *keyed = gv_tries_at(tries, i);
+        struct gv_tries_tree *tree = &trees[count];
         gv_rwlock_read(&keyed->lock);
-        gv_slice_copy_text(gv_slice_text(keyed->key), trees[i].key, sizeof trees[i].key);
-        trees[i].blocks = gv_trie_blocks(gv_keyed_trie_get(keyed));
-        trees[i].entries = gv_trie_watermarks(gv_keyed_trie_get(keyed))->live;
-        trees[i].bytes = gv_trie_bytes(gv_keyed_trie_get(keyed));
+        gv_slice_copy_text(gv_slice_text(keyed->key), tree->key, sizeof tree->key);
+        tree->blocks = gv_trie_blocks(gv_keyed_trie_get(keyed));
+        tree->entries = gv_trie_watermarks(gv_keyed_trie_get(keyed))->live;
+        tree->bytes = gv_trie_bytes(gv_keyed_trie_get(keyed));
         gv_rwlock_unlock(&keyed->lock);
+        count += gv_key_is_of_owners(tree->key) ? 0 : 1;
     }
     return count;
 }

@@ -34,6 +34,36 @@ static void capacity_evicts_the_oldest_but_never_recent_entries(void)
     gv_tries_free(tries);
 }
 
+static void owners_outlast_the_cache_up_to_the_default_capacity(void)
+{
+    struct gv_tries *tries;
+    struct gv_tries_limits limits = {.max_bytes = 1 << 20,
+                                     .max_keys = 4,
+                                     .worker_blocks = 30,
+                                     .ghost_percent = 100,
+                                     .max_ahead_s = 60};
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &tries), GV_OK);
+    struct gv_operation made[4];
+    struct gv_tries_tree tree;
+    gv_tries_set_capacity(tries, 1, 2);
+    for (uint64_t id = 1; id <= 30; id++) {
+        CU_ASSERT(gv_tries_record(tries, GV_KEY_OWNERS, &id, 1, 1, WALL(1000 + id), made));
+    }
+    gv_tries_set_served(tries, GV_KEY_OWNERS, false, WALL(1031));
+    gv_tries_set_served(tries, GV_KEY_OWNERS, false, WALL(1031 + GV_TRIES_UNSERVED_S));
+    CU_ASSERT_EQUAL(gv_tries_evict(tries, 1, 1030, WALL(2000), made, 4), 0);
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(2000), made, 4), 0);
+    CU_ASSERT_EQUAL(gv_tries_worker_blocks(tries, GV_KEY_OWNERS, 1), 30);
+    CU_ASSERT_EQUAL(gv_tries_blocks_since(tries, NULL, 1, 0), 0);
+    CU_ASSERT_EQUAL(gv_tries_trees(tries, &tree, 1), 0);
+    for (uint64_t id = 31; id <= 40; id++) {
+        CU_ASSERT(gv_tries_record(tries, GV_KEY_OWNERS, &id, 1, 1, WALL(2000 + id), made));
+    }
+    CU_ASSERT_EQUAL(gv_tries_sweep(tries, WALL(2100), made, 4), 1);
+    GV_ASSERT_THAT(gv_tries_worker_blocks(tries, GV_KEY_OWNERS, 1), <, 40);
+    gv_tries_free(tries);
+}
+
 /* Unique prompts of all sizes, many times more than the budget allows. The limit holds after every
  * operation, old prompts are evicted, the newest stay, and the statistics agree. */
 static void memory_stays_within_its_limit_under_churn(void)
@@ -178,6 +208,7 @@ static void all_memory_is_freed_after_everything_was_evicted(void)
 }
 
 GV_SUITE("routing/tries sweep", GV_CASE(capacity_evicts_the_oldest_but_never_recent_entries),
+         GV_CASE(owners_outlast_the_cache_up_to_the_default_capacity),
          GV_CASE(memory_stays_within_its_limit_under_churn),
          GV_CASE(after_churn_exactly_the_live_prompts_match),
          GV_CASE(all_memory_is_freed_after_everything_was_evicted))

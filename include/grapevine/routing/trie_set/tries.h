@@ -17,6 +17,17 @@
 
 struct gv_tries;
 
+/* The key of the one trie that has no prompts, but the owners of what workers have stored (see
+ * proxy/read/owners/owner_index.h). Those take no room in a KV cache. So each worker has the
+ * default capacity here, no entry is a ghost, and neither gv_tries_evict() nor a sum over all keys
+ * nor gv_tries_trees() includes this trie. It is never retired. */
+#define GV_KEY_OWNERS "regular::(owners)"
+
+static inline bool gv_key_is_of_owners(const char *key)
+{
+    return strcmp(key, GV_KEY_OWNERS) == 0;
+}
+
 struct gv_tries_limits {
     size_t max_bytes;          /* memory of all tries; default 1 GiB */
     uint32_t touch_interval_s; /* a younger path gets a new stamp only if it grows; default 5 */

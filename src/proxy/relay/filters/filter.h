@@ -20,6 +20,7 @@
 #define GV_FILTER_LIST(X)                                                                          \
     X(masked_key)                                                                                  \
     X(stored_id)                                                                                   \
+    X(owned_items)                                                                                 \
     X(cached_tokens)                                                                               \
     X(cached_parts)                                                                                \
     X(transcript)                                                                                  \
