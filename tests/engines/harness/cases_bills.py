@@ -128,7 +128,7 @@ def a_salt_keeps_caches_apart(fleet: Fleet) -> str:
     keys = ("--tenant-api-keys", f"other:{OTHER_KEY}")
     paths = ["/v1/chat/completions", "/v1/completions", "/v1/messages", "/v1/responses"]
     source = random.Random(3)
-    with billing(fleet, "--tenant-cache-salt", *keys) as router:
+    with billing(fleet, *keys) as router:
         for path in paths:
             body = {"model": MODEL} | bodies(path, source)[0]
             count = len(router.written())

@@ -150,7 +150,7 @@ def lost_files_cost_only_a_prefill(fleet: Fleet) -> str:
 
 def keeps_tenants_apart(fleet: Fleet) -> str:
     """Each router has one engine, so a prompt can pass between them only through the store."""
-    options = ["--tenant-cache-salt", "--tenant-api-keys", "a:key-a", "b:key-b"]
+    options = ["--tenant-api-keys", "a:key-a", "b:key-b"]
     body = chat([{"role": "user", "content": words(600, random.Random(3))}], 8, temperature=0)
     loaded, texts = [], set()
     for engine, key in zip(fleet.engines, ("key-a", "key-b", "key-a"), strict=True):
@@ -167,7 +167,7 @@ def keeps_tenants_apart(fleet: Fleet) -> str:
 def passes_doctor(fleet: Fleet) -> str:
     # vLLM shows its connector only after a lookup.
     answered(fleet.engines[0].port, chat([{"role": "user", "content": "hello"}], 1))
-    with mesh(fleet.setup, [*as_workers(fleet.engines), "--tenant-cache-salt"]) as (router,):
+    with mesh(fleet.setup, [*as_workers(fleet.engines), "--trust-tenant-header"]) as (router,):
         router.wait_until_knows(1, len(fleet.engines))
         wait_for("every worker has a store", lambda: all(one["kv_store"] for one in router.workers()), READY_S)
         engines = doctor(fleet, router)["engines"]
