@@ -533,11 +533,8 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
     size_t opening =
         reading->leading_bytes + reading->messages.system_bytes + reading->messages.opening_bytes;
     bool has_opening = reading->messages.opening_bytes > 0 && opening <= text->len;
-    /* The salt is part of the canonical prompt, but costs no token. */
-    struct gv_slice salt = reading->raw[GV_FIELD_SALT];
-    size_t uncounted = reading->written_bytes;
-    size_t salt_bytes = salt.data != NULL ? gv_canonical_bytes(GV_TAG_SALT, salt) : 0;
-    uncounted += uncounted + salt_bytes <= text->len ? salt_bytes : 0;
+    size_t uncounted = reading->written_bytes + reading->salt_bytes; /* a salt costs no token */
+    uncounted = uncounted <= text->len ? uncounted : reading->written_bytes;
     *prompt = (struct gv_prompt){
         .model = model_of(reading, body),
         .adapter = in_body(reading, reading->raw[GV_FIELD_LORA], body),

@@ -403,6 +403,7 @@ static void plan_work(struct gv_plan *plan, const struct gv_registry_view *view,
         size->input.text_bytes + size->input.tokens * (uint64_t)GV_LOAD_BYTES_PER_TOKEN;
     plan->batch_size = prompt->batch_size;
     plan->text_bytes = prompt->canonical.len;
+    plan->salt_bytes = prompt->ends.salt;
     /* Few requests ask for samples, and only those need a pass over all workers. */
     bool has_samples = gv_request_size_sequences(size, ~0u) > gv_request_size_sequences(size, 0);
     unsigned honored = has_samples ? gv_engines_honored_samples(view, plan->model) : 0;

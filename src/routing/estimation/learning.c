@@ -285,7 +285,8 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
                             const struct gv_placement_answer *answer)
 {
     uint32_t worker = reservation->decision.worker;
-    gv_load_note_prompt(placement->load, worker, plan->text_bytes, answer->prompt_tokens);
+    gv_load_note_prompt(placement->load, worker, plan->text_bytes - plan->salt_bytes,
+                        answer->prompt_tokens);
     bool is_reported = answer->prompt_tokens > 0 &&
                        gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
     if (is_reported && reservation->is_checkable) {

@@ -90,6 +90,7 @@ struct gv_plan {
     uint32_t extra_sequences; /* that the engine runs for it, beyond the first */
     uint64_t extra_bytes;     /* of a batch's other prompts, which count as uncached */
     uint64_t text_bytes;      /* of the canonical prompt */
+    uint32_t salt_bytes;      /* its first bytes, for adapter and cache salt, which cost no token */
     uint64_t answered_bytes;  /* of it, up to the end of the last answer in it; 0: there is none */
     uint64_t opening_bytes;   /* bytes of the prompt before its first answer; 0: not known */
     uint32_t max_tokens;      /* of the response; 0: not limited by the request */
