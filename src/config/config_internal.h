@@ -42,7 +42,8 @@ struct gv_loading {
     bool has_full_list;                /* there was an error about too many values */
     bool is_lenient;                   /* slips are read as they were meant, see lenient.h */
     bool is_in_watched_file;           /* the keys that are set now are from such a file */
-    uint32_t limit_warning_count;      /* of doubtful limits of tenants */
+    const char *lost_keys;        /* static; what was meant to give clients keys, and does not */
+    uint32_t limit_warning_count; /* of doubtful limits of tenants */
 };
 
 /** The place of the option in the table, and in the arrays above. */
@@ -54,6 +55,13 @@ static inline size_t gv_option_index(const struct gv_option *option)
 
 /** Add an error message of one line. The configuration is invalid then. */
 void gv_config_error(struct gv_loading *loading, const char *format, ...) GV_PRINTF(2, 3);
+
+/** Does the option give keys to clients, and so close the node to others? */
+static inline bool gv_option_guards_inference(const struct gv_option *option)
+{
+    return option != NULL && (option->offset == offsetof(struct gv_config, api_keys) ||
+                              option->offset == offsetof(struct gv_config, tenant_api_keys));
+}
 
 /** Add a notice of one line. */
 void gv_config_notice(struct gv_loading *loading, const char *format, ...) GV_PRINTF(2, 3);

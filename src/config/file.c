@@ -361,6 +361,9 @@ static void warn_of_printed_keys(struct gv_loading *loading, const char *path, c
         gv_option_key(&table[i], key);
         (void)snprintf(comment, sizeof comment, "# %s: %s", key, GV_CONFIG_PLACEHOLDER);
         if (table[i].is_secret && strstr(text, comment) != NULL) {
+            if (gv_option_guards_inference(&table[i])) {
+                loading->lost_keys = "a comment in the place of a key";
+            }
             gv_config_notice(loading,
                              "WARNING: %s: the comment '%s' was printed instead of a key, which is "
                              "not in this file; give the key, or remove the comment",

@@ -297,7 +297,8 @@ static void read_flags(struct gv_loading *loading, const struct command_line *li
  * not get an open node without a word. */
 static void read_foreign_variables(struct gv_loading *loading, char **environment)
 {
-    static const char *const unread[] = {"JWT_ISSUER", "API_KEY_VALIDATION_URLS"};
+    static const char client_keys[] = "API_KEY_VALIDATION_URLS";
+    static const char *const unread[] = {"JWT_ISSUER", client_keys};
     static const char keys[] = "CONTROL_PLANE_API_KEYS";
     const char *value = gv_config_variable(environment, keys);
     if (value != NULL && value[0] != '\0' &&
@@ -308,6 +309,7 @@ static void read_foreign_variables(struct gv_loading *loading, char **environmen
     for (size_t i = 0; i < sizeof unread / sizeof unread[0]; i++) {
         value = gv_config_variable(environment, unread[i]);
         if (value != NULL && value[0] != '\0') {
+            loading->lost_keys = unread[i] == client_keys ? client_keys : loading->lost_keys;
             gv_config_notice(loading,
                              "WARNING: %s is set but has no effect: use --api-key-file for clients "
                              "and --control-plane-api-keys-file for operators",
@@ -341,6 +343,18 @@ static void read_environment(struct gv_loading *loading, char **environment)
 }
 
 /* ---- loading ---- */
+
+/* A warning is not enough where a node that was meant to need keys would serve everybody. */
+static void refuse_lost_keys(struct gv_loading *loading)
+{
+    const struct gv_config *config = loading->config;
+    if (loading->lost_keys != NULL && config->api_keys.count + config->tenant_api_keys.count == 0) {
+        gv_config_error(loading,
+                        "%s gives no key, so the node would serve everybody; give the keys with "
+                        "--api-key-file, or remove it if the node is to be open",
+                        loading->lost_keys);
+    }
+}
 
 static enum gv_config_outcome finish(struct gv_loading *loading, const struct command_line *line)
 {
@@ -448,6 +462,7 @@ static enum gv_config_outcome load(struct gv_loading *loading, struct command_li
     gv_config_check_placeholders(loading);
     if (!loading->is_bad) {
         gv_config_check(loading);
+        refuse_lost_keys(loading);
     }
     return finish(loading, line);
 }

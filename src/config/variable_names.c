@@ -23,7 +23,7 @@ static bool normalise(struct gv_slice name, char normal[GV_OPTION_NAME_BYTES])
 
 /* The variable that sets what `normal` names; false: it names nothing. Aliases of flags are no
  * variables, but people expect them to be. */
-static bool find_meant(const char *normal, char meant[GV_OPTION_NAME_BYTES])
+static bool find_meant(const char *normal, char meant[GV_OPTION_NAME_BYTES], bool *has_keys)
 {
     static const char prefix[] = "GRAPEVINE_";
     char flag[GV_OPTION_NAME_BYTES] = "";
@@ -34,6 +34,7 @@ static bool find_meant(const char *normal, char meant[GV_OPTION_NAME_BYTES])
         flag[i] = (char)tolower((unsigned char)normal[sizeof prefix - 1 + i]);
     }
     const struct gv_option *option = gv_option_find(gv_slice_text(flag));
+    *has_keys = gv_option_guards_inference(option);
     if (option != NULL) {
         gv_option_variable(option, meant);
         return true;
@@ -48,7 +49,10 @@ void gv_config_check_variables(struct gv_loading *loading, char **environment)
         struct gv_slice name = gv_slice_of(*at, strcspn(*at, "="));
         char normal[GV_OPTION_NAME_BYTES] = "";
         char meant[GV_OPTION_NAME_BYTES];
-        if (normalise(name, normal) && find_meant(normal, meant) && !gv_slice_is(name, meant)) {
+        bool has_keys;
+        if (normalise(name, normal) && find_meant(normal, meant, &has_keys) &&
+            !gv_slice_is(name, meant)) {
+            loading->lost_keys = has_keys ? "a misspelled variable" : loading->lost_keys;
             gv_config_notice(loading, "WARNING: the variable '%.*s' has no effect; name it %s",
                              (int)name.len, *at, meant);
         }

@@ -139,11 +139,15 @@ static void a_printed_configuration_is_refused_until_its_keys_are_given(void)
     (void)unlink(path);
 }
 
-static void a_configuration_printed_by_an_older_version_gets_a_warning(void)
+static void a_configuration_printed_by_an_older_version_needs_its_key_again(void)
 {
     struct run run;
     load(&run, FLAGS("--config", write_file("port: 1\n# api_key: (given, not shown) # flag\n")),
          NULL);
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_BAD);
+    CU_ASSERT(has_message(&run, "so the node would serve everybody"));
+    done(&run);
+    load(&run, FLAGS("--config", path, "--api-key", "k"), NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
     CU_ASSERT(has_message(&run, "the comment '# api_key: (given, not shown)' was printed instead "
                                 "of a key, which is not in this file"));
@@ -181,7 +185,7 @@ static void added_workers_get_the_admin_key_only_where_operators_alone_add_them(
 }
 
 GV_SUITE("config/key", GV_CASE(added_workers_get_the_admin_key_only_where_operators_alone_add_them),
-         GV_CASE(a_configuration_printed_by_an_older_version_gets_a_warning),
+         GV_CASE(a_configuration_printed_by_an_older_version_needs_its_key_again),
          GV_CASE(a_mistake_in_a_key_file_is_named_with_its_line),
          GV_CASE(an_operator_may_have_a_name_in_any_script),
          GV_CASE(a_worker_key_may_have_any_form_that_an_engine_takes),

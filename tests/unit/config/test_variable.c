@@ -59,7 +59,26 @@ static void the_path_of_the_file_may_be_in_quotes_and_empty_quotes_are_no_value(
     (void)unlink(path);
 }
 
-/* Without the warning, a node that was meant to have a key would be open without a word. */
+static void a_node_whose_only_keys_are_in_an_ignored_variable_does_not_start(void)
+{
+    static const char *const variables[] = {
+        "grapevine_api_key=sesame", "GRAPEVINE_API-KEY-FILE=keys",
+        "GRAPEVINE_TENANT_API_KEYS =acme:sesame", "API_KEY_VALIDATION_URLS=https://keys.example"};
+    struct run run;
+    for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
+        load(&run, NULL, FLAGS(variables[i]));
+        CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_BAD);
+        CU_ASSERT(has_message(&run, "would serve everybody; give the keys with --api-key-file"));
+        done(&run);
+        load(&run, FLAGS("--tenant-api-keys", "acme:k"), FLAGS(variables[i]));
+        CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+        done(&run);
+    }
+    load(&run, NULL, FLAGS("grapevine_port=1"));
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+    done(&run);
+}
+
 static void a_variable_that_nearly_names_an_option_gets_a_warning_without_its_value(void)
 {
     static const char *const cases[][2] = {
@@ -72,7 +91,7 @@ static void a_variable_that_nearly_names_an_option_gets_a_warning_without_its_va
         {"Grapevine_Config=sesame", "name it GRAPEVINE_CONFIG"}};
     struct run run;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        load(&run, NULL, FLAGS(cases[i][0]));
+        load(&run, FLAGS("--api-key", "k"), FLAGS(cases[i][0]));
         CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
         CU_ASSERT(has_message(&run, cases[i][1]));
         GV_ASSERT_LACKS(text_of(&run.err), "sesame");
@@ -95,5 +114,6 @@ GV_SUITE("config/variable", GV_CASE(a_list_may_have_line_ends_quotes_and_bracket
          GV_CASE(prefill_workers_may_stand_on_lines_with_tabs),
          GV_CASE(items_of_a_yaml_list_lose_their_blanks_as_single_values_do),
          GV_CASE(the_path_of_the_file_may_be_in_quotes_and_empty_quotes_are_no_value),
+         GV_CASE(a_node_whose_only_keys_are_in_an_ignored_variable_does_not_start),
          GV_CASE(a_variable_that_nearly_names_an_option_gets_a_warning_without_its_value),
          GV_CASE(a_list_of_authorities_without_an_item_is_refused))
