@@ -48,9 +48,8 @@
 
 /* Deleted shared records of one kind; the oldest is forgotten first. It is no option, because nodes
  * that keep different numbers would have different digests. */
-/* Limit of workers: Removals of workers that the cluster remembers, each for a day. Beyond: The
- * oldest are forgotten. A node that was down for longer brings back the workers that it knew;
- * delete its `workers.json` before it starts. */
+/* Limit of workers: Deleted records of one kind that nodes gossip, each for a day. Beyond: The
+ * oldest are dropped. */
 #define GV_TOMBSTONES_MAX 4096
 
 #define GV_TOMBSTONE_VALUE_MAX 32 /* bytes */

@@ -71,6 +71,7 @@
 #include "mesh/sync/loopback_workers.h"
 #include "mesh/sync/lost_operations.h"
 #include "mesh/sync/node_hosts.h"
+#include "mesh/sync/past_removals.h"
 #include "mesh/sync/rank_sync.h"
 
 #define GV_MESH_REMOTE_MAX 262144 /* (node, worker) pairs of loads, and of opinions */
@@ -302,6 +303,7 @@ struct gv_worker_records {
     bool has_stale_opinions; /* of workers that were removed */
     bool is_unsettled;       /* gv_worker_records_settle() has work */
     const char *default_key; /* borrowed; for workers without their own */
+    struct gv_past_removals past_removals;
 };
 
 /* Why a record is deleted. */

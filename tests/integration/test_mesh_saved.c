@@ -143,6 +143,61 @@ static void drains_removals_and_their_ends_survive_a_restart(void)
     end();
 }
 
+#define TWO_DAYS_MS (UINT64_C(2) * 86400 * 1000)
+
+static void let_tombstones_expire(void)
+{
+    jump(TWO_DAYS_MS);
+    PASS_UNTIL(gv_gossip_find_worker(a.mesh->gossip, gv_slice_text(WORKER)) == NULL);
+}
+
+/* The node that knows of the removal runs on, restarts, or also rewrites its file in between. */
+static void a_node_that_was_down_for_days_brings_no_removed_worker_back(void)
+{
+    for (int restart_count = 0; restart_count <= 2; restart_count++) {
+        begin_saving();
+        give_state_dir(&b);
+        start(&b);
+        add(&a, WORKER);
+        add(&a, OTHER);
+        leave(&b);
+        act(&a, WORKER, GV_ACTION_REMOVE);
+        let_tombstones_expire();
+        for (int i = 0; i < restart_count; i++) {
+            restart(&a);
+            act(&a, OTHER, i == 0 ? GV_ACTION_DRAIN : GV_ACTION_UNDRAIN);
+        }
+        start(&b);
+        PASS_UNTIL(state_at(&b, WORKER) == ABSENT);
+        CU_ASSERT_EQUAL(state_at(&a, WORKER), ABSENT);
+        CU_ASSERT_NOT_EQUAL(state_at(&b, OTHER), ABSENT);
+
+        let_tombstones_expire();
+        add(&b, WORKER);
+        PASS_UNTIL(state_at(&a, WORKER) != ABSENT);
+        end();
+    }
+}
+
+static void the_oldest_past_removal_is_forgotten_at_the_limit(void)
+{
+    struct gv_past_removals removals;
+    const Mesh__Worker added = {.by_operator = true};
+    struct gv_shared_record record = {.key = gv_slice_text("1"), .worker = &added};
+    gv_past_removals_init(&removals);
+    for (unsigned i = 1; i <= GV_PAST_REMOVALS_MAX; i++) {
+        char url[16];
+        (void)snprintf(url, sizeof url, "%u", i);
+        gv_past_removals_add(&removals, gv_slice_text(url), i);
+    }
+    CU_ASSERT_TRUE(gv_past_removals_outdate(&removals, &record));
+    gv_past_removals_add(&removals, gv_slice_text("last"), GV_PAST_REMOVALS_MAX + 1);
+    CU_ASSERT_FALSE(gv_past_removals_outdate(&removals, &record));
+    record.key = gv_slice_text("2");
+    CU_ASSERT_TRUE(gv_past_removals_outdate(&removals, &record));
+    gv_past_removals_deinit(&removals);
+}
+
 static void workers_are_written_after_a_change_and_at_most_once_a_second(void)
 {
     begin_saving();
@@ -422,6 +477,8 @@ GV_SUITE("integration/mesh_saved", GV_CASE(a_file_is_replaced_as_a_whole_or_not_
          GV_CASE(an_added_worker_returns_with_all_its_settings_and_its_key),
          GV_CASE(a_worker_of_another_node_is_saved_without_a_key),
          GV_CASE(drains_removals_and_their_ends_survive_a_restart),
+         GV_CASE(a_node_that_was_down_for_days_brings_no_removed_worker_back),
+         GV_CASE(the_oldest_past_removal_is_forgotten_at_the_limit),
          GV_CASE(workers_are_written_after_a_change_and_at_most_once_a_second),
          GV_CASE(a_failed_write_of_the_workers_is_counted_and_repeated),
          GV_CASE(an_unusable_file_of_workers_is_set_aside),

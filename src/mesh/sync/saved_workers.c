@@ -2,7 +2,10 @@
  * saved_workers.c - "<state-dir>/workers.json": the workers that operators have added, and their
  * overrides (worker_overrides.c). Workers of the configuration and of discovery are not in it.
  *
- *     {"version": 1, "records": [{"url": ..., "version_ms": ..., "origin": ..., ...}]}
+ *     {"version": 1, "records": [{"url": ..., "version_ms": ..., "origin": ..., ...}],
+ *      "removed": {URL: VERSION_MS}}
+ *
+ * "removed" has the past removals that no record shows. Releases up to 0.7.0 ignore it.
  *
  * Records are restored with the versions that they had, and tombstones are saved, too. So the file
  * merges with what other nodes know as a peer's records do, and a newer change wins.
@@ -73,6 +76,26 @@ static bool append_record(const struct gv_mesh *mesh, const struct gv_shared_rec
     return is_whole;
 }
 
+static bool append_past_removals(const struct gv_mesh *mesh, struct gv_buf *text)
+{
+    json_t *removed = json_object();
+    struct gv_slice url;
+    void *version_ms;
+    for (size_t at = 0;
+         gv_map_next(&mesh->worker_records.past_removals.by_url, &at, &url, &version_ms);) {
+        const struct gv_shared_record *record = gv_gossip_find_worker(mesh->gossip, url);
+        if (record == NULL || !record->worker->by_operator) {
+            json_object_setn_new(removed, (const char *)url.data, url.len,
+                                 json_integer((json_int_t) * (const uint64_t *)version_ms));
+        }
+    }
+    bool is_whole = removed != NULL && (json_object_size(removed) == 0 ||
+                                        (gv_buf_append_text(text, ", \"removed\": ") == GV_OK &&
+                                         json_dump_callback(removed, append_text, text, 0) == 0));
+    json_decref(removed);
+    return is_whole;
+}
+
 /* One record a line. false: errno has the reason. */
 static bool write_file(const struct gv_mesh *mesh, const char *path)
 {
@@ -95,7 +118,8 @@ static bool write_file(const struct gv_mesh *mesh, const char *path)
             }
         }
     }
-    is_whole = is_whole && gv_buf_append_text(&text, "\n]}\n") == GV_OK;
+    is_whole = is_whole && gv_buf_append_text(&text, "\n]") == GV_OK &&
+               append_past_removals(mesh, &text) && gv_buf_append_text(&text, "}\n") == GV_OK;
     bool is_written = is_whole && gv_saved_state_replace_file(path, gv_buf_slice(&text));
     int why = is_whole ? errno : ENOMEM;
     gv_config_wipe_text(&text);
@@ -164,6 +188,14 @@ static void read_details(const json_t *json, char *models[GV_WORKER_MODELS_MAX],
     worker->unprobed = json_is_true(json_object_get(json, "unprobed"));
 }
 
+/* A version from a clock that was ahead must not outdate what is added from now on. */
+static void restore_removal(struct gv_mesh *mesh, struct gv_slice url, uint64_t version_ms)
+{
+    uint64_t now_ms = gv_mesh_now().wall_ms;
+    gv_past_removals_add(&mesh->worker_records.past_removals, url,
+                         version_ms < now_ms ? version_ms : now_ms);
+}
+
 /* Texts and numbers are checked where those of a peer are. */
 static enum gv_err restore_record(struct gv_mesh *mesh, const json_t *json)
 {
@@ -183,6 +215,8 @@ static enum gv_err restore_record(struct gv_mesh *mesh, const json_t *json)
     worker.by_operator = true;
     if (!record.deleted) {
         read_details(json, models, &worker);
+    } else if (record.key.len > 0) { /* the store drops a tombstone that has expired */
+        restore_removal(mesh, record.key, record.version_ms);
     }
     return gv_worker_records_restore(mesh, &record,
                                      json_string_value(json_object_get(json, "api_key")));
@@ -244,6 +278,12 @@ void gv_saved_workers_restore(struct gv_mesh *mesh)
     }
     const json_t *records = json_object_get(whole, "records");
     size_t refused_count = 0;
+    const char *url;
+    json_t *version_ms;
+    json_object_foreach(json_object_get(whole, "removed"), url, version_ms)
+    {
+        restore_removal(mesh, gv_slice_text(url), (uint64_t)json_integer_value(version_ms));
+    }
     for (size_t i = 0; i < json_array_size(records); i++) {
         enum gv_err err = restore_record(mesh, json_array_get(records, i));
         refused_count += err != GV_OK && err != GV_ESTALE;

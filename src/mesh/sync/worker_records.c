@@ -173,9 +173,24 @@ static void begin_leave(struct gv_mesh *mesh, struct gv_slice url, struct record
     }
 }
 
+/* The new tombstone replaces `from`, and comes back to gv_mesh_on_worker(). */
+static void remove_again(struct gv_mesh *mesh, const struct gv_shared_record *from)
+{
+    char url[GV_WORKER_URL_MAX];
+    (void)gv_slice_copy_text(from->key, url, sizeof url);
+    /* Event: A node that was away for over a day has brought back a worker that an operator had
+     * removed meanwhile. The removal holds. */
+    gv_log(GV_LOG_INFO, "worker.removed_again", GV_STR("worker", url));
+    gv_worker_records_delete(mesh, url, GV_DELETION_ORPHAN);
+}
+
 void gv_mesh_on_worker(struct gv_mesh *mesh, const struct gv_shared_record *from)
 {
     if ((uint32_t)from->worker->pool >= GV_POOL_COUNT) {
+        return;
+    }
+    if (gv_past_removals_outdate(&mesh->worker_records.past_removals, from)) {
+        remove_again(mesh, from);
         return;
     }
     struct record *record = record_of(mesh, from->key);
@@ -531,6 +546,7 @@ void gv_worker_records_open(struct gv_mesh *mesh)
     uint64_t secret[2];
     gv_random_bytes(secret, sizeof secret);
     gv_map_init(&mesh->worker_records.by_url, GV_MEM_GOSSIP, RECORDS_MAX, secret);
+    gv_past_removals_init(&mesh->worker_records.past_removals);
     if (mesh->options.config != NULL) {
         gv_worker_records_set_key(mesh, gv_config_worker_key(mesh->options.config));
     }
@@ -539,4 +555,5 @@ void gv_worker_records_open(struct gv_mesh *mesh)
 void gv_worker_records_free(struct gv_mesh *mesh)
 {
     gv_map_deinit_with_values(&mesh->worker_records.by_url, GV_MEM_GOSSIP);
+    gv_past_removals_deinit(&mesh->worker_records.past_removals);
 }
