@@ -18,7 +18,7 @@ export const idle = async (t, startSite) => {
     (await burst(gateway.url, 60)).forEach(assertWhole);
     const open = await connectionsOf(gateway);
     assert.ok(open.length >= 3);
-    await sleep(80000); // longer than a node's default, and shorter than Traefik's
+    await sleep(80000); // shorter than Traefik's idle timeout
     assert.deepEqual(await connectionsOf(gateway), open);
     (await burst(gateway.url, 60)).forEach(assertWhole);
     const { data } = await api('GET', `${site.kubelet.base}/configmaps/grapevine`);

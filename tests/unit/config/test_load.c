@@ -22,6 +22,16 @@ static void values_of_a_repeated_list_option_are_collected(void)
     done(&run);
 }
 
+/* A request that crosses the node's close is lost. Envoy keeps an idle connection the longest. */
+static void by_default_a_gateway_closes_an_idle_connection_before_the_node(void)
+{
+    struct run run;
+    load(&run, NULL, NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    GV_ASSERT_THAT(run.config.client_idle_timeout_ms, >, 3600 * 1000);
+    done(&run);
+}
+
 static void a_prefill_worker_may_have_a_bootstrap_port(void)
 {
     struct run run;
@@ -268,5 +278,6 @@ GV_SUITE("config/load", GV_CASE(values_of_a_repeated_list_option_are_collected),
          GV_CASE(all_errors_are_reported_together),
          GV_CASE(flags_take_precedence_over_environment_file_and_defaults),
          GV_CASE(keys_can_be_read_from_a_file), GV_CASE(an_empty_key_is_an_error_in_every_source),
+         GV_CASE(by_default_a_gateway_closes_an_idle_connection_before_the_node),
          GV_CASE(config_test_validates_the_configuration),
          GV_CASE(loading_that_runs_out_of_memory_leaks_nothing))
