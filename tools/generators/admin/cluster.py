@@ -190,7 +190,7 @@ CLUSTER = {
     ),
 }
 
-SETTING = text("The name of a setting, as `GET /grapevine/v1/settings` lists it.", examples=["cache-threshold"])
+SETTING = text("The name of a setting, as `GET /grapevine/v1/settings` lists it.", examples=["log-level"])
 
 CONFIGURATION = {
     "GET /grapevine/v1/config": Operation(
@@ -251,7 +251,7 @@ CONFIGURATION = {
         "Of two changes the later one wins. Settings are not on disk: they last as long as one node runs.",
         segment=SETTING,
         body=record(value=anything("Within the range of the option.", type=["string", "number"])),
-        example={"value": "0.5"},
+        example={"value": "info"},
         refusals=(
             Refusal(400, "invalid_type", "There is no such setting, or the value is missing or out of range."),
             Refusal(400, "setting_has_no_effect", "No routing policy of this node uses the setting.", "PlainError"),
