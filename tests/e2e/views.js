@@ -16,7 +16,7 @@ export const bearer = (key) => (key ? { authorization: `Bearer ${key}` } : {});
 const getJson = async (url, key) => (await fetch(url, { headers: bearer(key) })).json();
 
 export const read = (node, path, key) => getJson(`${node.metrics}/grapevine/v1/${path}`, key);
-export const workersOf = async (node, key) => (await getJson(`${node.url}/workers`, key)).workers;
+export const workersOf = async (node, key = node.key) => (await getJson(`${node.url}/workers`, key)).workers;
 export const statsOf = (engine) => getJson(`${engine.url}/_mock/stats`);
 export const overviewOf = (node, key) => read(node, 'overview', key);
 
@@ -49,7 +49,7 @@ export const awaitReady = (node) => readUntil(() => getJson(`${node.metrics}/rea
   (readiness) => readiness.status === 'ready' && readiness.healthy_workers === readiness.total_workers);
 
 export const awaitWorkers = (node, count) => until(`${count} workers have told their models`, async () =>
-  (await workersOf(node, OPERATOR_KEY)).filter((worker) => worker.is_healthy && worker.model_id !== 'unknown').length === count);
+  (await workersOf(node, node.key ?? OPERATOR_KEY)).filter((worker) => worker.is_healthy && worker.model_id !== 'unknown').length === count);
 
 // Waits until the node has the workers of these engines, all ready, and no others.
 export const expectWorkers = async (node, engines) => {

@@ -78,7 +78,7 @@ export const startControlPlane = async (...apiServerFlags) => {
   start('etcd', '--data-dir=/run/etcd');
   await startApiServer(...apiServerFlags);
   start('kube-controller-manager', '--kubeconfig=/run/kubeconfig', '--leader-elect=false', '--secure-port=0',
-    '--controllers=statefulset,disruption,serviceaccount,endpointslice');
+    '--controllers=garbagecollector,statefulset,disruption,serviceaccount,endpointslice');
 };
 
 export const stopControlPlane = () => Object.values(children).forEach((child) => child.kill('SIGKILL'));

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import { BIN, startEngine } from '../e2e/cluster.js';
-import { vinectlAt } from '../e2e/vinectl.js';
 import { api, eventually, helm, killApiServer, run, startApiServer, startControlPlane, stopControlPlane } from './control_plane.js';
 import { Kubelet, statusOf } from './kubelet.js';
 import { CHART, checksOf } from './release.js';
@@ -32,7 +31,7 @@ const editPool = (spec) => api('PATCH', `${POOLS}/qwen`, { spec });
 const deploy = (...flags) => helm('upgrade', '--install', 'grapevine', CHART, '-n', 'llm', '-f', '/run/values.yaml',
   '--set', 'secrets.meshKeyring=mesh,config.kubernetes_watch_secs=3,config.discovery_settle_secs=1', ...flags);
 
-const statusText = async () => (await vinectlAt([...kubelet.pods.values()][0], 'status')).all.replace(/\s+/g, ' ');
+const statusText = async () => (await [...kubelet.pods.values()][0].vinectl('status').catch(({ stdout }) => stdout)).replace(/\s+/g, ' ');
 const expectNoProblem = () => eventually(async () => assert.doesNotMatch(await statusText(), /InferencePool/));
 const expectAdvice = (advice) => eventually(async () => {
   assert.equal(kubelet.pods.size, 3, kubelet.lastError);

@@ -61,7 +61,7 @@ test('nothing is made by default, and faulty values are refused', () => {
 });
 
 test('the query wakes a model, also after a refusal, and adds up models but not nodes', async (t) => {
-  const config = parse(render(keda, 'ConfigMap')[0].data['grapevine.yaml']);
+  const config = parse(render(keda, 'Secret')[0].stringData['grapevine.yaml']);
   assert.equal(config.worker_wait_secs, 600);
   writeFileSync(`${folder}/router.yaml`, `known_model: ${JSON.stringify(config.known_model)}\n`);
   const router = await startNode(t, '--config', `${folder}/router.yaml`);

@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { BIN } from '../e2e/cluster.js';
 import { sendChat } from '../e2e/requests.js';
 import { expectWorkers } from '../e2e/views.js';
-import { eventually, run } from './control_plane.js';
+import { eventually } from './control_plane.js';
 
 export const CHART = fileURLToPath(new URL('../../packaging/helm/grapevine', import.meta.url));
 
@@ -14,7 +13,7 @@ export const checksOf = (kubelet) => {
     await eventually(async () => {
       const logs = [...kubelet.pods.values()].map((pod) => pod.log.slice(-1500)).join('\n');
       assert.equal(kubelet.ready.length, 3, `${kubelet.lastError}\n${logs}`);
-      await run(`${BIN}/vinectl`, '--endpoint', kubelet.ready[0].url, 'wait', '--for', 'ready', '--nodes', '3');
+      await kubelet.ready[0].vinectl('wait', '--for', 'ready', '--nodes', '3');
     });
     for (const pod of kubelet.ready) await expectWorkers(pod, engines);
   };

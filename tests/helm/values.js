@@ -31,7 +31,7 @@ const valueOf = (key, words, env) => {
 // The lines that Helm writes into the node's file, by key. The chart computes with a few, whose form its schema demands.
 const throughHelm = (lines) => {
   const input = `replicas: 1\nconfig:\n${lines.map((line) => `  ${line}\n`).join('')}`;
-  const { stdout, stderr } = spawnSync('helm', ['template', 'r', CHART, '-s', 'templates/configmap.yaml', '-f', '-'], { input, encoding: 'utf8' });
+  const { stdout, stderr } = spawnSync('helm', ['template', 'r', CHART, '-s', 'templates/config.yaml', '-f', '-'], { input, encoding: 'utf8' });
   const refused = lines.filter((line) => new RegExp(`'/config/${line.split(':')[0]}': .*want`).test(stderr));
   if (refused.length > 0) return throughHelm(lines.filter((line) => !refused.includes(line)));
   assert.equal(stderr, '');

@@ -17,13 +17,20 @@ workers:
   allNamespaces: false
   urls: [] # a headless Service is a worker for each of its pods
 
-# Secrets that you have created. Those with API keys have an entry `keys`, with one key per line.
+# Secrets that you have created. Those with API keys have an entry `keys`, with one key per line. Edits need no restart.
 secrets:
-  meshKeyring: "" # with the entry `mesh.keys`; needed for more than one node
-  apiKeys: "" # of clients; without any keys, whoever reaches the Service may add workers
-  controlPlaneApiKeys: "" # of operators
+  meshKeyring: "" # with the entry `mesh.keys`; empty: the chart makes NAME-keyring
+  controlPlaneApiKeys: "" # of operators; empty: the chart makes NAME-operators, with an admin key and a read-only key
+  apiKeys: "" # of clients
+  tenantApiKeys: "" # lines of the form TENANT:KEY
   workerApiKey: ""
   workerAdminApiKey: "" # the --admin-api-key of SGLang
+
+# A volume for each node's state directory, unless `config.state_dir` names one of `extraVolumeMounts`.
+persistence:
+  enabled: true # false: an emptyDir, so added workers, model rules and token usage end with the last pod
+  storageClassName: "" # empty: the cluster's default
+  size: 3Gi # routing.state takes up to 1 GiB, and twice that while it is written
 
 # Any option of docs/reference/options.md, by its key in the configuration file. A change replaces the pods one by one.
 config:
@@ -64,7 +71,7 @@ podDisruptionBudget:
 serviceMonitor: # needs the Prometheus Operator
   enabled: false
   labels: {}
-  endpoint: # further fields, such as `authorization` or `tlsConfig`
+  endpoint: # further fields, such as `tlsConfig`; `authorization` replaces the chart's read-only key
     interval: 15s
 
 keda: # a ScaledObject for each entry of `models`; needs KEDA and Prometheus. See docs/deploy/autoscaling.md

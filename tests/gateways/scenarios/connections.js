@@ -21,8 +21,8 @@ export const idle = async (t, startSite) => {
     await sleep(80000); // shorter than Traefik's idle timeout
     assert.deepEqual(await connectionsOf(gateway), open);
     (await burst(gateway.url, 60)).forEach(assertWhole);
-    const { data } = await api('GET', `${site.kubelet.base}/configmaps/grapevine`);
-    assert.ok(Number(/client_idle_timeout_secs: (\d+)/.exec(data['grapevine.yaml'])[1]) > gateway.idleSeconds);
+    const { data } = await api('GET', `${site.kubelet.base}/secrets/grapevine-config`);
+    assert.ok(Number(/client_idle_timeout_secs: (\d+)/.exec(atob(data['grapevine.yaml']))[1]) > gateway.idleSeconds);
   });
 };
 

@@ -39,23 +39,62 @@ labels: {{- include "grapevine.labels" . | nindent 2 }}
 {{- if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end -}}
 {{- end }}
 
+{{/*
+The names of the Secrets that the chart makes, by their key in `secrets`. Without a cluster, as in `helm template`, it
+makes none: it could not see the earlier ones, and each rendering would replace the keys.
+*/}}
+{{- define "grapevine.madeSecrets" -}}
+{{- if not (hasKey . "seesCluster") }}
+{{- $_ := set . "seesCluster" (not (empty (lookup "v1" "Service" .Release.Namespace ""))) }}
+{{- end }}
+{{- $config := .Values.config }}
+{{- if .seesCluster }}
+{{- if not (or .Values.secrets.meshKeyring $config.mesh_keyring $config.mesh_insecure) }}
+meshKeyring: {{ include "grapevine.name" . }}-keyring
+{{- end }}
+{{- if not (or .Values.secrets.controlPlaneApiKeys $config.control_plane_api_keys_file) }}
+controlPlaneApiKeys: {{ include "grapevine.name" . }}-operators
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* All Secrets with keys that the pods mount. */}}
+{{- define "grapevine.secrets" -}}
+{{ include "grapevine.madeSecrets" . }}
+{{- range $kind, $name := .Values.secrets }}{{ if $name }}
+{{ $kind }}: {{ quote $name }}
+{{- end }}{{ end }}
+{{- end }}
+
+{{/*
+The pods' volume for their state: "claim", "emptyDir", or empty if the values provide another one.
+`persistence` is missing after `helm upgrade --reuse-values` from 0.7.0.
+*/}}
+{{- define "grapevine.stateVolume" -}}
+{{- $hasOwn := .Values.config.state_dir }}
+{{- range .Values.extraVolumeMounts }}{{ $hasOwn = or $hasOwn (eq .mountPath "/var/lib/grapevine") }}{{ end }}
+{{- if not $hasOwn }}{{ dig "enabled" true (.Values.persistence | default dict) | ternary "claim" "emptyDir" }}{{ end -}}
+{{- end }}
+
 {{/* The options that follow from values other than `config`. */}}
 {{- define "grapevine.derivedConfig" -}}
 {{- $workers := .Values.workers }}
-{{- if or .Values.secrets.meshKeyring .Values.config.mesh_insecure }}
+{{- $secrets := include "grapevine.secrets" . | fromYaml }}
+admin_access: operators
+state_dir: /var/lib/grapevine
+{{- if or $secrets.meshKeyring .Values.config.mesh_keyring .Values.config.mesh_insecure }}
 seeds: [{{ include "grapevine.name" . }}-mesh.{{ .Release.Namespace }}.svc]
 {{- else if gt (int .Values.replicas) 1 }}
-{{- fail (print "\nThe nodes need a key ring. Run\n  vinectl keys generate mesh.keys\n"
-  "  kubectl -n " .Release.Namespace " create secret generic grapevine-mesh --from-file=mesh.keys\n"
-  "and add --set secrets.meshKeyring=grapevine-mesh") }}
+{{- fail (print "\nWithout access to the cluster, as in `helm template` or Argo CD, the chart cannot make the key ring. Run\n"
+  "  vinectl keys generate mesh.keys\n"
+  "  kubectl -n " .Release.Namespace " create secret generic grapevine-keyring --from-file=mesh.keys\n"
+  "and add --set secrets.meshKeyring=grapevine-keyring") }}
 {{- end }}
-{{- range $name, $secret := .Values.secrets }}
-{{- if $secret }}
-{{- $options := dict "meshKeyring" "mesh_keyring" "apiKeys" "api_key_file"
+{{- range $name, $secret := $secrets }}
+{{- $options := dict "meshKeyring" "mesh_keyring" "apiKeys" "api_key_file" "tenantApiKeys" "tenant_api_keys_file"
   "controlPlaneApiKeys" "control_plane_api_keys_file" "workerApiKey" "worker_api_key_file"
   "workerAdminApiKey" "worker_admin_api_key_file" }}
 {{ get $options $name }}: /run/grapevine/{{ kebabcase $name }}/{{ eq $name "meshKeyring" | ternary "mesh.keys" "keys" }}
-{{- end }}
 {{- end }}
 {{- if .Values.keda.enabled }}
 {{- $known := list }}

@@ -1,4 +1,20 @@
 {{- $config := .Values.config -}}
+{{- $name := include "grapevine.name" . -}}
+{{- $secrets := include "grapevine.secrets" . | fromYaml -}}
+{{- $volume := include "grapevine.stateVolume" . -}}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if and $present (ne (eq $volume "claim") (not (empty $present.spec.volumeClaimTemplates))) -}}
+{{- fail (print "\nKubernetes cannot add or remove the volume for the state of a StatefulSet that exists. Run\n"
+  "  kubectl -n " .Release.Namespace " delete statefulset " $name " --cascade=orphan\n"
+  "which leaves the pods running, and repeat this command"
+  (eq $volume "claim" | ternary ". Then delete the pods one at a time, from the first on,\nas docs/deploy/upgrades.md shows" "")) -}}
+{{- end -}}
+{{- $madeRing := (include "grapevine.madeSecrets" . | fromYaml).meshKeyring -}}
+{{- range dig "spec" "template" "spec" "volumes" list $present -}}
+{{- if and $madeRing (eq .name "mesh-keyring") (ne (dig "secret" "secretName" $madeRing .) $madeRing) -}}
+{{- fail (print "\nA new key ring would split the cluster. Add --set secrets.meshKeyring=" .secret.secretName) -}}
+{{- end -}}
+{{- end -}}
 # A StatefulSet, so that a pod that replaces a dead one has its name in the mesh.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -20,7 +36,8 @@ spec:
       automountServiceAccountToken: {{ not (empty (include "grapevine.watchesPods" .)) }}
       enableServiceLinks: false # they would set GRAPEVINE_PORT and GRAPEVINE_MESH_PORT
       terminationGracePeriodSeconds: {{ add $config.drain_settle_secs $config.shutdown_grace_period_secs 10 }}
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- /* By default, kubelet opens all files to the group at each start, and a node refuses such a file with a key. */}}
+      securityContext: {{- merge (deepCopy (.Values.podSecurityContext | default dict)) (dict "fsGroupChangePolicy" "OnRootMismatch") | toYaml | nindent 8 }}
       imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
       priorityClassName: {{ quote .Values.priorityClassName }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
@@ -74,15 +91,38 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: config, mountPath: /run/grapevine/config, readOnly: true}
-            {{- range $name, $secret := .Values.secrets }}{{ if $secret }}
-            - {name: {{ kebabcase $name }}, mountPath: /run/grapevine/{{ kebabcase $name }}, readOnly: true}
-            {{- end }}{{ end }}
+            {{- /* Whole Secrets are mounted, since kubelet does not update a subPath. */}}
+            {{- range $kind, $_ := $secrets }}
+            - {name: {{ kebabcase $kind }}, mountPath: /run/grapevine/{{ kebabcase $kind }}, readOnly: true}
+            {{- end }}
+            {{- if $volume }}
+            - {name: grapevine-state, mountPath: /var/lib/grapevine}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
-          configMap: {name: {{ include "grapevine.name" . }}}
-        {{- range $name, $secret := .Values.secrets }}{{ if $secret }}
-        - name: {{ kebabcase $name }}
+          secret: {secretName: {{ $name }}-config, defaultMode: 0440}
+        {{- range $kind, $secret := $secrets }}
+        - name: {{ kebabcase $kind }}
           secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
-        {{- end }}{{ end }}
+        {{- end }}
+        {{- if eq $volume "emptyDir" }}
+        - {name: grapevine-state, emptyDir: {}}
+        {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  {{- if eq $volume "claim" }}
+  {{- $persistence := .Values.persistence | default dict }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: grapevine-state
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $persistence.storageClassName }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ $persistence.size | default "3Gi" | quote }}
+  {{- end }}
