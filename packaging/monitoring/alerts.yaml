@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.instance }} does not respond."
-          description: "Read its log, and ask another node with `vinectl status`."
+          description: "Read its log, and ask another node with `vinectl status`. After a 401, give the job an operator's read-only key."
 
       - alert: GrapevineNoWorkers
         # With --worker-wait-secs, engines may be scaled to zero.

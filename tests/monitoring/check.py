@@ -41,6 +41,7 @@ ENGINES = {
 }
 # A tenant's key is its name. No worker has the model "absent", so its requests take the fallback.
 TENANTS = "--tenant-api-keys modest:modest greedy:greedy --tenant-token-limit greedy=5000"
+READER = "key-of-prometheus"
 NAMES = "--model-alias alias=good --model-fallback absent=good"
 TARGET = "--ttft-target-secs 60"  # only the requests that fail miss it
 PROVIDER = (
@@ -97,17 +98,20 @@ class Cluster:
     def start_node(self, number: int, flags: str) -> Node:
         ports = f"--port {ROUTER + number} --prometheus-port {ADMIN + number} --mesh-port {MESH + number}"
         shared = f"--seeds 127.0.0.1:{MESH} --threads 1 --load-monitor-interval 1 {TENANTS} {NAMES} {PROVIDER}"
-        return start_node(self.group, *f"{ports} {shared} {TARGET} {flags}".split())
+        operators = f"--control-plane-api-keys 1:prometheus:user:{READER}"
+        return start_node(self.group, *f"{ports} {shared} {TARGET} {operators} {flags}".split())
 
     def start_prometheus(self) -> None:
         folder = self.group.folder
         rules = (FILES / "alerts.yaml").read_text().replace("[5m]", f"[{WINDOW}]")
         (folder / "alerts.yaml").write_text(re.sub(r"for: \w+", "for: 3s", rules))
         targets = [f"127.0.0.1:{ADMIN + node}" for node in range(4)]
+        (folder / "read-only.key").write_text(READER + "\n")
+        job = {"job_name": "routers", "authorization": {"credentials_file": "read-only.key"}}
         config = {
             "global": {"scrape_interval": "2s", "evaluation_interval": "1s"},
             "rule_files": ["alerts.yaml"],
-            "scrape_configs": [{"job_name": "routers", "static_configs": [{"targets": targets}]}],
+            "scrape_configs": [job | {"static_configs": [{"targets": targets}]}],
         }
         (folder / "prometheus.yaml").write_text(json.dumps(config))
         files = (f"--config.file={folder}/prometheus.yaml", f"--storage.tsdb.path={folder}/data")
@@ -121,7 +125,7 @@ class Cluster:
             *f"openssl req -x509 -newkey ed25519 -nodes -days 1 -subj /CN=a -out {cert} -keyout {cert}.key".split()
         )
         node = self.start_node(3, f"--cluster-id other --tls-cert-path {cert} --tls-key-path {cert}.key").program
-        node.wait_until(lambda: ask(ADMIN + 3, "/metrics"))
+        node.wait_until(lambda: ask(ADMIN + 3, "/metrics", key=READER))
         cert.write_text("")
         limit = len(list(Path(f"/proc/{node.pid}/fd").iterdir())) + 4
         resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (limit, limit))
