@@ -50,6 +50,9 @@ $1 == "entry" && is_option {
     wrap(text)
     if (key == "state_dir") {
         print key ": " state_dir
+    } else if (key == "admin_access") {
+        wrap("The service has 'operators', which only GRAPEVINE_ADMIN_ACCESS in /etc/default/grapevine changes.")
+        print "#" key ": operators"
     } else {
         print "#" key ": " value_of(key, parts[2], $3)
     }
