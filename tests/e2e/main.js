@@ -12,7 +12,7 @@ const FILE_TIMEOUT_MS = 900_000;
 const LONGEST = ['incidents.test.js', 'restart.test.js', 'vinectl.test.js', 'dashboard.test.js', 'manual.test.js',
   'container.test.js', 'busy_upgrade.test.js', 'rollback.test.js', 'overflow.test.js', 'joining.test.js',
   'test_openapi.py', 'test_sdks.py', 'releases.test.js', 'prefill.test.js', 'promises.test.js', 'tenant_models.test.js',
-  'lists.test.js', 'peers.test.js'];
+  'lists.test.js', 'peers.test.js', 'manual_upgrade.test.js'];
 // These run one at a time after the others, because dozens of nodes need the cores to answer each other's probes in time.
 const ALONE = ['relays.test.js'];
 const ONLY_TLS = ['tls.test.js'];
