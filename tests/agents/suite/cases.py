@@ -106,7 +106,7 @@ def behind_nginx(subject: Subject) -> str:
 
 
 def not_continued(subject: Subject) -> str:
-    """The stream ends with the router's error event and an abort. The client asks again, or shows the event's message."""
+    """The stream ends with an error event and an abort. The client asks again, or shows the event's message."""
     run = run_task(subject.launcher, subject.cluster_without_continuation, {"at": "reasoning"})
     expect_equal("breaks, and streams that were continued", (1, 0), (run.engines["broken"], run.counts["continued"]))
     answer = run.turns[task.BROKEN_TURN].answer

@@ -137,6 +137,8 @@ def quick_cases(kind: str) -> list[Case]:
     found = [Case(f"{kind}_continues_a_chat_with_a_plain_template", check, quick=True)]
     if kind != "sglang":  # it ignores a seed unless it runs in its deterministic mode
         found.append(Case(f"{kind}_continues_a_seeded_stream_with_the_same_text", a_seed_gives_one_text, quick=True))
+    if kind == "vllm":
+        found.append(Case("vllm_aborts_a_stream_that_cannot_go_on", what_cannot_go_on_is_cut, quick=True))
     return found
 
 

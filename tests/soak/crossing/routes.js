@@ -44,7 +44,8 @@ const BODIES = {
   ollama: (random, path) => (path === '/api/chat' ? { messages: question('chat').messages } : { prompt: promptOf(random) }),
   rerank: (random) => ({ query: promptOf(random), documents: ['a', 'b'] }),
 };
-const anyBody = (random) => ({ input: promptOf(random), prompt: promptOf(random), lora_name: 'x', lora_path: '/x' });
+const anyBody = (random, path) =>
+  ({ input: promptOf(random), prompt: promptOf(random), ...(path.includes('lora') && { lora_name: 'x', lora_path: '/x' }) });
 
 // Half of the requests take the routes in turn. The others generate text, since a node does the most with those.
 export const requestOf = (random, id, number) => {
