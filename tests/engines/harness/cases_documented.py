@@ -22,7 +22,8 @@ TENANT_KEY = "the-key-of-a-tenant"
 CLOSED = {"/slots", "/resume", "/api/delete"}
 BROADCAST = {"/v1/unload_lora_adapter", "/reset_prefix_cache", "/flush_cache", "/abort_request"}
 ONLY_POST = {"/generate", "/flush_cache"}
-NOT_FOR_TENANTS = {"/metrics", "/load", "/v1/loads", "/api/ps", "/docs", "/openapi.json"}
+FOR_OPERATORS = BROADCAST | {"/metrics"}
+NOT_FOR_TENANTS = {"/load", "/v1/loads", "/api/ps", "/docs", "/openapi.json"}
 OWN_BODY = BROADCAST | {"/health", "/health_generate"}
 # Which of these SGLang reports in `meta_info` depends on its timing, its cache and its role.
 UNSTEADY_FIELDS = {
@@ -77,7 +78,7 @@ def refusal(request: Request, *, is_tenant: bool) -> int | None:
         return 403
     if request in documented.OTHER_NAMES:
         return 404
-    return 401 if is_tenant and request.path in BROADCAST else None
+    return 401 if is_tenant and request.path in FOR_OPERATORS else None
 
 
 def difference(kind: str, request: Request, own: client.Answer, routed: client.Answer, key: str) -> str:
