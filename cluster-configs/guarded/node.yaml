@@ -28,9 +28,9 @@ control_plane_api_keys_file: operators.keys
 prometheus_host: 127.0.0.1
 prometheus_port: 29000
 
-# Where a running cluster starts from; an operator, whose key is in a file, changes it on all routers at
+# Where a running cluster starts from; an operator changes it on all routers at
 # once from the host of any of them, and it stays so while one router lives:
-#     vinectl --endpoint http://127.0.0.1:29000 --api-key-file operator.key settings set log-level debug
+#     vinectl --endpoint http://127.0.0.1:29000 settings set log-level debug
 log_level: info
 
 cluster_id: guarded

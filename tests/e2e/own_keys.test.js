@@ -30,7 +30,7 @@ const startCluster = async (t, ...flags) => {
   const { url } = await startEngine(t);
   const nodes = [];
   for (const [i, host] of HOSTS.entries()) {
-    nodes.push(await startAt(t, makeFolder(), '--node-name', `n${i}`, '--mesh-host', host, '--mesh-port', '0', '--worker-urls', url,
+    nodes.push(await startAt(t, makeFolder(), '--node-name', `n${i}`, '--mesh-host', host, '--mesh-advertise-host', host, '--mesh-port', '0', '--worker-urls', url,
       '--mesh-keyring', makeFile(readFileSync(ring)), ...(i > 0 ? ['--seeds', nodes[0].mesh] : []), ...PATIENT_OVERVIEW, ...flags));
   }
   expectGood(await vinectl('--endpoint', local(nodes[0]), 'wait', '--for', 'ready', '--nodes', '3'));

@@ -164,7 +164,8 @@ test("an engine's error does not tell a tenant of other adapters", async (t) => 
 
 test('lists and descriptions show only what the caller may use', async () => {
   const common = ['mixed', 'open', 'to-open'];
-  for (const caller of [as('a'), as('prefix'), as('unlisted'), {}]) assert.deepEqual(await modelsOf(caller), common);
+  for (const caller of [as('a'), as('prefix'), as('unlisted')]) assert.deepEqual(await modelsOf(caller), common);
+  assert.equal((await node.ask({}, '/v1/models')).status, 401);
   for (const caller of [as('tuner'), { 'x-api-key': 'key-tuner' }, byHeader('tuner')]) {
     assert.deepEqual(await modelsOf(caller), ['base', 'to-base', 'tuned-a']);
   }

@@ -34,9 +34,14 @@ class Node:
     admin_port: int
     mesh: str  # its address as a seed
 
+    def operator_key(self) -> str:
+        """The one that the node has made, or "" if it has none in the launcher's state directory."""
+        path = Path(self.program.environment.get("GRAPEVINE_STATE_DIR", "/nonexistent"), "operator.key")
+        return path.read_text().strip() if path.exists() else ""
+
     def view(self, name: str, key: str = "") -> list[dict[str, Any]]:
         """A list of the admin API, such as "nodes"."""
-        return list(json.loads(fetch(self.admin_port, f"/grapevine/v1/{name}", key=key))[name])
+        return list(json.loads(fetch(self.admin_port, f"/grapevine/v1/{name}", key=key or self.operator_key()))[name])
 
     def workers(self) -> list[dict[str, Any]]:
         return self.view("workers")

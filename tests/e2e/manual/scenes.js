@@ -142,24 +142,21 @@ export const SCENES = {
   // The node of docs/serve/tenants.md and rate-limits.md. One prompt has exceeded the limit, so the tenant is refused for minutes.
   async tenants(stage) {
     const [engine] = await stage.startEngines(1, ...DEMO_ENGINE);
-    const [keys, admin, log] = ['tenant.keys', 'admin.key', 'access.log'].map((name) => `${stage.home}/${name}`);
+    const [keys, log] = ['tenant.keys', 'access.log'].map((name) => `${stage.home}/${name}`);
     const key = 'sk-4f1c9a7e5b2d8c3a6e0f';
     writeFileSync(keys, `acme@ci:${key}\n`, { mode: 0o600 });
-    writeFileSync(admin, 'operator-key-0123456789\n', { mode: 0o600 });
-    const node = await stage.startNode(['--worker-urls', engine.url, '--tenant-api-keys-file', keys, '--api-key-file', admin,
+    const node = await stage.startNode(['--worker-urls', engine.url, '--tenant-api-keys-file', keys,
       '--tenant-token-limit', 'acme=1000', '--access-log', log, '--log-json']);
-    await stage.vinectl('--api-key-file', admin, 'workers', 'wait', engine.url, '--for', 'ready');
+    await stage.vinectl('workers', 'wait', engine.url, '--for', 'ready');
     assert.equal((await chat(node, { content: 'vine '.repeat(2400), headers: { authorization: `Bearer ${key}` } })).status, 200);
     await until('the access line', () => readFileSync(log, 'utf8').includes('"tenant":"acme"'));
   },
 
-  // Nodes that take the operator's key in operator.key. mesh.keys is a copy of their ring.
+  // Nodes with the access of the service. mesh.keys is a copy of their ring.
   async operators(stage) {
     const [engine] = await stage.startEngines(1, ...DEMO_ENGINE);
-    writeFileSync(`${stage.home}/operator.key`, 'sesame\n', { mode: 0o600 });
-    const flags = ['--worker-urls', engine.url, '--control-plane-api-keys', '1:ops:admin:sesame'];
-    while (stage.nodes.length < 3) await stage.startNode(flags);
-    await stage.vinectl('--api-key-file', 'operator.key', 'wait', '--for', 'ready', '--nodes', '3');
+    while (stage.nodes.length < 3) await stage.startNode(['--worker-urls', engine.url, '--admin-access', 'operators']);
+    await stage.vinectl('wait', '--for', 'ready', '--nodes', '3');
     copyFileSync(stage.keyring, `${stage.home}/mesh.keys`);
   },
 

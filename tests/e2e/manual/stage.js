@@ -85,7 +85,7 @@ export class Stage {
     if (index === 0) await this.vinectl('keys', 'generate', this.keyring);
     copyFileSync(keyring, `${own}.keys`);
     const node = await startNode(this.#t, { env: await this.environment() }, ...inMesh(NODES[index], this.nodes[0]),
-      '--decision-headers', '--mesh-keyring', `${own}.keys`, ...flags);
+      '--decision-headers', '--mesh-keyring', `${own}.keys`, '--state-dir', `${own}.state`, ...flags);
     for (const kind of ['url', 'metrics', 'mesh']) this.#ports.set(String(FIRST_PORTS[kind] + index), node[kind].split(':').at(-1));
     this.nodes.push(node);
     return node;

@@ -115,7 +115,7 @@ def the_log_sums_up_to_the_counters(kind: str, fleet: Fleet) -> str:
 
 def the_hit_rate_is_that_of_the_counters(fleet: Fleet) -> str:
     source = random.Random(3)
-    with billing(fleet, "--dashboard-window-secs", "3600", "--api-key", "operator") as router:
+    with billing(fleet, "--dashboard-window-secs", "3600", "--control-plane-api-keys", "1:a:user:operator") as router:
         for _ in range(2):
             messages, text = [{"role": "user", "content": words(400, source)}], words(300, source)
             for _ in range(7):
