@@ -112,12 +112,15 @@ test('top stays short for 2,000 workers whose reasons name their addresses, and 
   assert.deepEqual([/^team-/gm, /^engine-/gm].map((row) => text.match(row).length), [5, 20]);
 });
 
-test('each node checks the key, and no more nodes are asked than configured', async (t) => {
-  const a = await startMember(t, 'a', null, ...workers, ...sharedKey('ours'), '--tenant-api-keys', 't:tenant',
+// With a ring, nodes sign their queries; see own_keys.test.js.
+const ringless = (key) => ['--mesh-insecure', ...sharedKey(key)];
+
+test("without a key ring each node checks the caller's key, and no more nodes are asked than configured", async (t) => {
+  const a = await startMember(t, 'a', null, ...workers, ...ringless('ours'), '--tenant-api-keys', 't:tenant',
     '--dashboard-max-peers', '2');
-  await startMember(t, 'b', a, ...sharedKey('ours'));
-  await startMember(t, 'c', a, ...sharedKey('theirs'));
-  await startMember(t, 'd', a, ...sharedKey('ours'));
+  await startMember(t, 'b', a, ...ringless('ours'));
+  await startMember(t, 'c', a, ...ringless('theirs'));
+  await startMember(t, 'd', a, ...ringless('ours'));
   const { nodes } = await overviewWhen(a, allReady(4), 'ours');
   assert.ok(nodes[1].traffic);
   assert.match(nodes[2].no_report, /does not accept this key/);
@@ -130,15 +133,15 @@ test('each node checks the key, and no more nodes are asked than configured', as
   assert.match(await (await fetch(`${a.url}/grapevine/dashboard`, { headers: bearer('ours') })).text(), /is on the admin port/);
 });
 
-test('a key that came over TLS goes on over TLS only', async (t) => {
+test('without a key ring, a key that came over TLS goes on over TLS only', async (t) => {
   const [cert, key] = [`${folder}/node.pem`, `${folder}/node.key`];
   execFileSync('openssl', ['req', '-x509', '-newkey', 'ed25519', '-noenc', '-subj', '/CN=node', '-addext',
     'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert], { stdio: 'ignore' });
   writeFileSync(`${folder}/api.keys`, 'ours\n');
-  const tls = ['--tls-cert-path', cert, '--tls-key-path', key, ...sharedKey('ours')];
+  const tls = ['--tls-cert-path', cert, '--tls-key-path', key, ...ringless('ours')];
   const a = await startMember(t, 'a', null, ...workers, ...tls, '--ca-cert-path', cert);
   const b = await startMember(t, 'b', a, ...tls);
-  await startMember(t, 'c', a, ...sharedKey('ours'));
+  await startMember(t, 'c', a, ...ringless('ours'));
   await overviewWhen(a, allReady(3), 'ours');
   assert.match((await overviewOf(b, 'ours')).nodes[0].no_report, /--ca-cert-path/);
   const { code, json: { nodes } } = await top(a.url.replace('http', 'https'), '--cacert', cert, '--api-key-file', `${folder}/api.keys`, '-o', 'json');
@@ -171,10 +174,10 @@ test('a node that hangs delays the overview until the timeout, and no stop', asy
   const a = await startMember(t, 'a', null, ...workers, '--dashboard-timeout-secs', '0.2');
   const c = await startMember(t, 'c', a);
   let isAskedByC = false;
-  await startImpostor(t, a, (request) => { isAskedByC ||= request.headers.authorization === 'Bearer c'; });
+  await startImpostor(t, a, (request) => { isAskedByC ||= request.url.includes('prefill_secs=7'); });
   assert.match((await overviewWhen(a, allReady(3))).nodes[1].no_report, /timeout/);
   await until('c knows b', async () => (await (await fetch(`${c.url}/grapevine/v1/nodes`)).json()).nodes.length === 3);
-  overviewOf(c, 'c').catch(() => {});
+  fetch(`${c.metrics}/grapevine/v1/overview?prefill_secs=7`).catch(() => {});
   await until('c waits for b', () => isAskedByC);
   assert.equal(await stop(c), 0);
 });
