@@ -51,8 +51,8 @@ $1 == "entry" && is_option {
     if (key == "state_dir") {
         print key ": " state_dir
     } else if (key == "admin_access") {
-        wrap("The service has 'operators', which only GRAPEVINE_ADMIN_ACCESS in /etc/default/grapevine changes.")
-        print "#" key ": operators"
+        wrap("Of this host's users, only root and grapevine can read operator.key, and so administer the node.")
+        print key ": operators"
     } else {
         print "#" key ": " value_of(key, parts[2], $3)
     }
