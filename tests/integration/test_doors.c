@@ -96,7 +96,8 @@ static void every_route_of_an_engine_is_reached_by_the_keys_that_the_table_names
     snprintf(name, sizeof name, "%s/tests/integration/engine_routes.txt", getenv("GV_SOURCE"));
     FILE *table = fopen(name, "r");
     CU_ASSERT_PTR_NOT_NULL_FATAL(table);
-    start(NULL);
+    static const char *const flags[] = {"--tenant-shared-ids", "*", NULL}; /* no id has an owner */
+    start(flags);
     while (fgets(line, sizeof line, table) != NULL) {
         count += line[0] == '#' || line[0] == '\n' ? 0 : expect_line(line);
     }

@@ -13,6 +13,7 @@
 #define GV_PLACE_DEPTH 32 /* no engine or provider looks deeper for an id */
 
 /* A list of steps ends with one from GV_PLACE_NONE. The first one that fits is taken. */
+/* NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): rows read best in this order */
 struct gv_place_step {
     uint8_t from;
     const char *name; /* of a member; "*": any member; "[]": an item of an array */

@@ -51,7 +51,7 @@ def looking_at(url: str | None, **more: str) -> Body:
     return question | {"max_tokens": 1, "temperature": 0, "logprobs": True, "top_logprobs": 5}
 
 
-def seen(port: int, body: Body, key: str | None = None, path: str = CHAT) -> np.ndarray:
+def seen(port: int, body: Body, key: str = "", path: str = CHAT) -> np.ndarray:
     """The probabilities of the first token, which stand for the image that the model has got."""
     answer = client.ask(port, path, body, key=key)
     expect(answer.status == 200, f"{path}: status {answer.status}: {answer.body[:200]!r}")
