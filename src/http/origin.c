@@ -12,7 +12,7 @@ static struct gv_slice without_default_port(struct gv_slice host, const char *po
     return has ? gv_slice_of(host.data, host.len - len) : host;
 }
 
-/* Is `origin` a page that the server itself has under the name `host`? A tunnel in front may end
+/* Is `origin` a page that the node itself has under the name `host`? A tunnel in front may end
  * TLS, so the schemes are not compared. */
 static bool is_own(struct gv_slice origin, struct gv_slice host)
 {

@@ -119,7 +119,7 @@ static bool is_admitted_by_mode(const struct gv_config *config,
         return principal->role == GV_ROLE_CLIENT ||
                (principal->needs_no_key && principal->origin != GV_FROM_PAGE);
     case GV_ADMIN_ACCESS_OPERATORS:
-        break;
+        return false;
     }
     return false;
 }

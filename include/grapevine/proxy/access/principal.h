@@ -30,7 +30,7 @@ enum gv_role {
 };
 
 /* Where a request is from. It matters only to the admin API, and only without an operator's key. */
-enum gv_origin {
+enum gv_caller_place {
     GV_FROM_NETWORK = 0, /* another host, or a proxy on this one */
     GV_FROM_LOOPBACK,
     GV_FROM_LOOPBACK_BY_NAME, /* its Host is a name, which anybody may point at loopback */
@@ -40,10 +40,10 @@ enum gv_origin {
 /* A principal outlasts a reload, which frees the table of keys but no configuration. */
 struct gv_principal {
     enum gv_role role;
-    bool needs_no_key;     /* the node has no keys for tenants or clients */
-    bool is_named_tenant;  /* a trusted header makes it a tenant */
-    enum gv_origin origin; /* set by gv_principal_locate(), as the next one */
-    struct gv_addr local;  /* the address that a caller on this host has reached; otherwise unset */
+    bool needs_no_key;           /* the node has no keys for tenants or clients */
+    bool is_named_tenant;        /* a trusted header makes it a tenant */
+    enum gv_caller_place origin; /* set by gv_principal_locate(), as the next one */
+    struct gv_addr local; /* the address that a caller on this host has reached; otherwise unset */
     struct gv_tenant tenant;                    /* meaningful for GV_ROLE_TENANT */
     char key_name[GV_API_KEY_NAME_MAX];         /* of a tenant or client; otherwise "" */
     struct gv_slice operator_id, operator_name; /* borrowed from a configuration; may be empty */
