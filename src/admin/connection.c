@@ -126,7 +126,7 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     const struct gv_proxy_shared *shared = connection->set->parts->shared;
     struct gv_addr peer = gv_stream_peer(connection->stream);
     struct gv_addr local = gv_stream_local(connection->stream);
-    gv_principal_find(shared, head, &connection->principal);
+    gv_principal_find(gv_proxy_known_keys(shared), head, &connection->principal);
     gv_principal_locate(&connection->principal, head, &peer, &local);
     (void)gv_slice_copy_text(gv_principal_key(head), connection->key, sizeof connection->key);
     copy_header(head, "Content-Type", connection->content_type, sizeof connection->content_type);

@@ -4,6 +4,7 @@
  * Every error message says how to fix the problem. Notices are for configurations that may be
  * intended, for example one without workers.
  */
+#include "config/key_sources.h"
 #include "config/lenient.h"
 #include "grapevine/api/path.h"
 #include "grapevine/base/addr.h"

@@ -1,4 +1,5 @@
 /* check_providers.c - checks the options of providers, and makes config->providers of them. */
+#include "config/key_sources.h"
 #include "config/provider_options.h"
 
 #include "grapevine/api/provider_dialect.h"
@@ -152,6 +153,25 @@ static const char *take_key(struct gv_provider *provider, struct gv_key_file *fi
     return provider->key == NULL ? "out of memory" : NULL;
 }
 
+/* In a renewal, one provider's bad file must not keep the others from their new keys. */
+static bool keep_key(struct gv_loading *loading, struct gv_provider *provider, const char *wrong)
+{
+    const struct gv_provider *old =
+        loading->renewed != NULL
+            ? gv_providers_find(loading->renewed->providers, gv_slice_text(provider->name))
+            : NULL;
+    if (old == NULL || old->key == NULL) {
+        return false;
+    }
+    gv_config_notice(loading,
+                     "WARNING: --provider-api-key-file: the file of '%s': %s; the old key stays in "
+                     "force",
+                     provider->name, wrong);
+    gv_mem_free(GV_MEM_GENERAL, provider->key);
+    provider->key = gv_mem_copy_text(GV_MEM_GENERAL, old->key);
+    return provider->key != NULL;
+}
+
 /* No message repeats the path, because people write the key itself there. */
 static void add_key(struct gv_loading *loading, const char *path)
 {
@@ -163,9 +183,14 @@ static void add_key(struct gv_loading *loading, const char *path)
     struct gv_key_file file;
     char why[GV_KEY_WHY_BYTES];
     const char *wrong = why;
-    if (gv_key_file_open(path, &file, why)) {
+    if (loading->renewed != NULL && !gv_key_sources_can_watch(path)) {
+        wrong = "it cannot be read again";
+    } else if (gv_key_file_open(path, &file, why)) {
         wrong = take_key(provider, &file, why);
         gv_key_file_close(&file);
+    }
+    if (wrong != NULL && keep_key(loading, provider, wrong)) {
+        return;
     }
     if (wrong != NULL) {
         gv_config_error(loading, "--provider-api-key-file: the file of '%s': %s", provider->name,

@@ -42,8 +42,9 @@ struct gv_loading {
     bool has_full_list;                /* there was an error about too many values */
     bool is_lenient;                   /* slips are read as they were meant, see lenient.h */
     bool is_in_watched_file;           /* the keys that are set now are from such a file */
-    const char *lost_keys;        /* static; what was meant to give clients keys, and does not */
-    uint32_t limit_warning_count; /* of doubtful limits of tenants */
+    const char *lost_keys;           /* static; what was meant to give clients keys, and does not */
+    const struct gv_config *renewed; /* borrowed: the one whose key files are read again, or NULL */
+    uint32_t limit_warning_count;    /* of doubtful limits of tenants */
 };
 
 /** The place of the option in the table, and in the arrays above. */
@@ -129,23 +130,6 @@ bool gv_config_lists_differ(const struct gv_config_list *one, const struct gv_co
 
 /** Append a copy of `text` as it is. false: out of memory. */
 bool gv_config_append(struct gv_config_list *list, struct gv_slice text);
-
-/** Note that `option` has got `key`, unless that is from a watched file. */
-void gv_key_sources_add_key(struct gv_loading *loading, const struct gv_option *option,
-                            const char *key);
-
-/** Note that `option` has got the keys of a regular file. */
-void gv_key_sources_add_file(struct gv_loading *loading, const struct gv_option *option,
-                             const char *path);
-
-/** Forget the sources of `option`, whose value is being replaced. NULL: those of all options. */
-void gv_key_sources_clear(struct gv_config *config, const struct gv_option *option);
-
-/** All sources are read: drop what is not needed to read the files again. */
-void gv_key_sources_settle(struct gv_config *config);
-
-/** Can `path` be read again, unlike a pipe? */
-bool gv_key_sources_can_watch(const char *path);
 
 /** Sort the keys of tenants by tenant; those of one tenant keep their order. */
 void gv_config_sort_tenant_keys(struct gv_loading *loading);

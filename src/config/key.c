@@ -3,6 +3,7 @@
  * for keys that have two roles.
  */
 #include "config/config_internal.h"
+#include "config/key_sources.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/base/text.h"
@@ -175,7 +176,9 @@ void gv_config_add_key(struct gv_loading *loading, const struct gv_option *optio
         gv_config_warn_of_key_form(loading, key, named);
         gv_config_add_text(loading, (void *)((char *)loading->config + option->offset),
                            gv_slice_text(value), named);
-        gv_key_sources_add_key(loading, option, value);
+        if (!gv_key_sources_add_key(loading->config, option, value, loading->is_in_watched_file)) {
+            gv_config_error(loading, "out of memory");
+        }
     }
 }
 
@@ -207,12 +210,12 @@ void gv_config_read_keys(struct gv_loading *loading, const struct gv_option *opt
         gv_config_set(loading, target, key, origin, place);
     }
     gv_key_file_close(&file);
-    if (loading->is_in_watched_file) {
-        gv_key_sources_add_file(loading, option, path);
+    if (loading->is_in_watched_file && !gv_key_sources_add_file(loading->config, option, path)) {
+        gv_config_error(loading, "out of memory");
     }
     loading->is_in_watched_file = false;
-    if (count == 0) {
-        gv_config_error(loading, "%s: %s holds no key", named, path);
+    if (count == 0 && loading->renewed == NULL) { /* A running node may lose its last key. */
+        gv_config_error(loading, "%s: %s holds no key; add one, or remove the option", named, path);
     }
 }
 
@@ -281,9 +284,25 @@ static void describe(const struct holder *holder, char text[128])
                    (const char *)holder->name.data, around[holder->role][1]);
 }
 
+/* An engine must get no key that opens the admin API. */
+static void check_worker_key(struct gv_loading *loading, const char *flag, const char *key)
+{
+    struct gv_control_key found;
+    if (key != NULL &&
+        gv_control_key_find(&loading->config->control_keys, gv_slice_text(key), &found)) {
+        gv_config_error(loading,
+                        "%s is the key of the operator '%.*s', and every engine would get it; give "
+                        "the operator another key",
+                        flag, found.id.len > 64 ? 64 : (int)found.id.len,
+                        (const char *)found.id.data);
+    }
+}
+
 void gv_config_check_roles(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
+    check_worker_key(loading, "--worker-api-key", config->worker_api_key);
+    check_worker_key(loading, "--worker-admin-api-key", config->worker_admin_api_key);
     size_t count =
         config->api_keys.count + config->tenant_api_keys.count + config->control_keys.count;
     struct holder *holders = gv_mem_new(GV_MEM_GENERAL, count * sizeof *holders);

@@ -1,99 +1,25 @@
-/* key_renewal.c - see key_renewal.h. It also records the sources of keys while they are loaded. */
+/* key_renewal.c - see key_renewal.h. */
 #include "grapevine/config/key_renewal.h"
 
-#include "config/config_internal.h"
+#include "config/key_sources.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/workers/providers.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
-
-/* The options with lists of callers' keys come first. The others have one key for workers. */
-constexpr size_t LIST_COUNT = 3;
-
-static const struct {
-    const char *file_option;
-    size_t offset;
-} watched[GV_WATCHED_OPTION_COUNT] = {
-    {"api-key-file", offsetof(struct gv_config, api_keys)},
-    {"tenant-api-keys-file", offsetof(struct gv_config, tenant_api_keys)},
-    {"control-plane-api-keys-file", offsetof(struct gv_config, control_keys)},
-    {"worker-api-key-file", offsetof(struct gv_config, worker_api_key)},
-    {"worker-admin-api-key-file", offsetof(struct gv_config, worker_admin_api_key)}};
 
 static void *field_of(struct gv_config *config, size_t index)
 {
-    return (char *)config + watched[index].offset;
+    return (char *)config + gv_watched_option(index)->offset;
 }
 
 static const void *value_of(const struct gv_config *config, size_t index)
 {
-    return (const char *)config + watched[index].offset;
+    return (const char *)config + gv_watched_option(index)->offset;
 }
 
-/* ---- the sources ---- */
-
-static struct gv_key_sources *find_sources(struct gv_config *config, const struct gv_option *option)
-{
-    for (size_t i = 0; i < GV_WATCHED_OPTION_COUNT; i++) {
-        if (watched[i].offset == option->offset) {
-            return &config->key_sources[i];
-        }
-    }
-    return nullptr;
-}
-
-static void append(struct gv_loading *loading, struct gv_config_list *list, const char *text)
-{
-    if (!gv_config_append(list, gv_slice_text(text))) {
-        gv_config_error(loading, "out of memory");
-    }
-}
-
-void gv_key_sources_add_key(struct gv_loading *loading, const struct gv_option *option,
-                            const char *key)
-{
-    struct gv_key_sources *sources = find_sources(loading->config, option);
-    if (sources != nullptr && !loading->is_in_watched_file) {
-        append(loading, &sources->given, key);
-    }
-}
-
-void gv_key_sources_add_file(struct gv_loading *loading, const struct gv_option *option,
-                             const char *path)
-{
-    struct gv_key_sources *sources = find_sources(loading->config, option);
-    if (sources != nullptr) {
-        append(loading, &sources->files, path);
-    }
-}
-
-void gv_key_sources_clear(struct gv_config *config, const struct gv_option *option)
-{
-    for (size_t i = 0; i < GV_WATCHED_OPTION_COUNT; i++) {
-        if (option == nullptr || watched[i].offset == option->offset) {
-            gv_config_clear_list(&config->key_sources[i].files);
-            gv_config_clear_list(&config->key_sources[i].given);
-        }
-    }
-}
-
-void gv_key_sources_settle(struct gv_config *config)
-{
-    for (size_t i = 0; i < GV_WATCHED_OPTION_COUNT; i++) {
-        if (config->key_sources[i].files.count == 0) {
-            gv_config_clear_list(&config->key_sources[i].given);
-        }
-    }
-}
-
-bool gv_key_sources_can_watch(const char *path)
-{
-    struct stat about;
-    return stat(path, &about) == 0 && S_ISREG(about.st_mode);
-}
+/* ---- changes of the files ---- */
 
 /* An item of --provider-api-key-file is NAME=PATH. */
 static const char *provider_key_path(const char *item)
@@ -189,52 +115,86 @@ static bool keep_common(struct gv_config_list *list, const struct gv_config_list
 
 /* ---- the renewal ---- */
 
-static bool can_read_all(struct gv_loading *loading, size_t index,
-                         const struct gv_config_list *files)
+static const struct gv_option *file_option(size_t index)
 {
-    for (size_t i = 0; i < files->count; i++) {
-        if (!gv_key_sources_can_watch(files->items[i]) || access(files->items[i], R_OK) != 0) {
-            gv_config_notice(loading, "WARNING: --%s: %s cannot be read, so its keys stay in force",
-                             watched[index].file_option, files->items[i]);
-            return false;
-        }
-    }
-    return files->count > 0;
+    return gv_option_find(gv_slice_text(gv_watched_option(index)->file_option));
 }
 
-/* With the origin that `loading` has already, the keys are added to those that are there. */
-static void read_files(struct gv_loading *loading, size_t index, const struct gv_config_list *files)
+static bool add_key(struct gv_config *next, size_t index, const char *key, bool is_in_file)
 {
-    const struct gv_option *option = gv_option_find(gv_slice_text(watched[index].file_option));
-    for (size_t i = 0; i < files->count; i++) {
-        gv_config_read_keys(loading, option, files->items[i], GV_ORIGIN_DEFAULT, option->name);
-    }
+    return gv_config_append(field_of(next, index), gv_slice_text(key)) &&
+           gv_key_sources_add_key(next, file_option(index), key, is_in_file);
 }
 
-static bool renew_list(struct gv_loading *loading, const struct gv_config *old, size_t index)
+/* With the origin that `loading` has already, the file's keys are added to those that are there. */
+static bool renew_file(struct gv_loading *loading, size_t index,
+                       const struct gv_key_sources *sources, size_t file)
 {
-    const struct gv_key_sources *sources = &old->key_sources[index];
-    bool is_read = can_read_all(loading, index, &sources->files);
-    if (!copy_list(field_of(loading->config, index),
-                   is_read ? &sources->given : value_of(old, index))) {
-        return false;
+    const struct gv_option *option = file_option(index);
+    const char *path = sources->files.items[file];
+    if (gv_key_sources_can_watch(path)) {
+        gv_config_read_keys(loading, option, path, GV_ORIGIN_DEFAULT, option->name);
     }
-    if (is_read) {
-        read_files(loading, index, &sources->files);
+    if (loading->config->key_sources[index].files.count > file) {
+        return true;
     }
-    return true;
+    gv_config_notice(loading, "WARNING: --%s: %s cannot be read, so its keys stay in force",
+                     option->name, path);
+    bool has_memory = true;
+    for (size_t i = 0; has_memory && i < sources->read.count; i++) {
+        char *key = nullptr;
+        has_memory = strtoull(sources->read.items[i], &key, 10) != file ||
+                     add_key(loading->config, index, key + 1, true);
+    }
+    return has_memory && gv_key_sources_add_file(loading->config, option, path);
+}
+
+/* After a refused reload, a file that the configuration no longer names must not bring its keys
+ * back, so the sources are the wanted ones from then on. */
+static bool renew_list(struct gv_loading *loading, const struct gv_config *wanted, size_t index)
+{
+    struct gv_config *next = loading->config;
+    const struct gv_config *old = loading->renewed;
+    const struct gv_key_sources *sources = &(wanted != nullptr ? wanted : old)->key_sources[index];
+    bool has_memory = true;
+    loading->is_bad = false;
+    if (sources->files.count == 0) {
+        has_memory =
+            copy_list(field_of(next, index), value_of(wanted != nullptr ? wanted : old, index));
+    }
+    for (size_t i = 0; has_memory && i < sources->given.count; i++) {
+        has_memory = add_key(next, index, sources->given.items[i], false);
+    }
+    for (size_t i = 0; has_memory && i < sources->files.count; i++) {
+        has_memory = renew_file(loading, index, sources, i);
+    }
+    gv_config_check_placeholders(loading);
+    if (has_memory && (loading->is_bad || wanted != nullptr)) {
+        has_memory = keep_common(field_of(next, index), value_of(old, index));
+    }
+    /* The watcher must not give keys to a node that has had none of this kind. */
+    if (wanted != nullptr && old->key_sources[index].files.count == 0) {
+        gv_key_sources_clear(next, file_option(index));
+    }
+    return has_memory && (wanted == nullptr ||
+                          keep_common(&next->key_sources[index].given, value_of(old, index)));
+}
+
+static bool keep_text(struct gv_config *next, const struct gv_config *old, size_t index)
+{
+    const char *key = *(char *const *)value_of(old, index);
+    char **field = (char **)field_of(next, index);
+    gv_mem_free(GV_MEM_GENERAL, *field);
+    *field = gv_mem_copy_text(GV_MEM_GENERAL, key != nullptr ? key : "");
+    return *field != nullptr;
 }
 
 /* A file without a usable key leaves the old one. */
-static bool renew_text(struct gv_loading *loading, const struct gv_config *old, size_t index)
+static bool renew_text(struct gv_loading *loading, size_t index)
 {
-    const char *key = *(char *const *)value_of(old, index);
-    char **field = (char **)field_of(loading->config, index);
-    *field = gv_mem_copy_text(GV_MEM_GENERAL, key != nullptr ? key : "");
-    if (can_read_all(loading, index, &old->key_sources[index].files)) {
-        read_files(loading, index, &old->key_sources[index].files);
-    }
-    return *field != nullptr;
+    const struct gv_key_sources *sources = &loading->renewed->key_sources[index];
+    return keep_text(loading->config, loading->renewed, index) &&
+           (sources->files.count == 0 || renew_file(loading, index, sources, 0));
 }
 
 /* A provider's key is a part of the table of providers, so the whole table is made again. */
@@ -242,11 +202,7 @@ static void renew_providers(struct gv_key_renewal *renewal, struct gv_loading *l
 {
     struct gv_config *next = loading->config;
     struct gv_providers *old = next->providers;
-    bool can_read = next->provider_key_files.count > 0;
-    for (size_t i = 0; can_read && i < next->provider_key_files.count; i++) {
-        can_read = gv_key_sources_can_watch(provider_key_path(next->provider_key_files.items[i]));
-    }
-    if (!can_read) {
+    if (next->provider_key_files.count == 0) {
         return;
     }
     loading->is_bad = false;
@@ -264,35 +220,29 @@ bool gv_key_renewal_init(struct gv_key_renewal *renewal, const struct gv_config 
                          const struct gv_config *wanted, char **environment, struct gv_config *next,
                          struct gv_buf *messages)
 {
-    struct gv_loading loading = {
-        .config = next, .environment = environment, .out = messages, .err = messages};
+    struct gv_loading loading = {.config = next,
+                                 .environment = environment,
+                                 .out = messages,
+                                 .err = messages,
+                                 .renewed = old};
     *renewal = (struct gv_key_renewal){};
     *next = *old;
     next->api_keys = next->tenant_api_keys = next->control_keys = (struct gv_config_list){};
     next->worker_api_key = next->worker_admin_api_key = nullptr;
     memset(next->key_sources, 0, sizeof next->key_sources);
     bool has_memory = true;
-    for (size_t i = 0; has_memory && i < LIST_COUNT; i++) {
-        has_memory = renew_list(&loading, old, i);
-    }
-    gv_config_check_placeholders(&loading);
-    gv_config_check_roles(&loading);
-    bool only_revokes = loading.is_bad;
-    for (size_t i = LIST_COUNT; has_memory && i < GV_WATCHED_OPTION_COUNT; i++) {
-        has_memory = renew_text(&loading, old, i);
-    }
     for (size_t i = 0; has_memory && i < GV_WATCHED_OPTION_COUNT; i++) {
-        has_memory = copy_list(&next->key_sources[i].files, &old->key_sources[i].files) &&
-                     copy_list(&next->key_sources[i].given, &old->key_sources[i].given);
-    }
-    for (size_t i = 0; has_memory && i < LIST_COUNT; i++) {
-        has_memory = !only_revokes || keep_common(field_of(next, i), value_of(old, i));
-        if (has_memory && wanted != nullptr) {
-            has_memory = keep_common(field_of(next, i), value_of(wanted, i)) &&
-                         keep_common(&next->key_sources[i].given, value_of(wanted, i));
-        }
+        has_memory =
+            i < GV_WATCHED_LIST_COUNT ? renew_list(&loading, wanted, i) : renew_text(&loading, i);
     }
     gv_config_check_placeholders(&loading);
+    loading.is_bad = false;
+    gv_config_check_roles(&loading);
+    /* A key with two roles may be new in either of them, so no new key is taken at all. */
+    for (size_t i = 0; has_memory && loading.is_bad && i < GV_WATCHED_OPTION_COUNT; i++) {
+        has_memory = i < GV_WATCHED_LIST_COUNT ? keep_common(field_of(next, i), value_of(old, i))
+                                               : keep_text(next, old, i);
+    }
     loading.is_bad = false;
     gv_config_sort_tenant_keys(&loading);
     has_memory = has_memory && !loading.is_bad;
@@ -311,7 +261,7 @@ void gv_key_renewal_drop_tenants(struct gv_config *next)
 
 void gv_key_renewal_deinit(struct gv_key_renewal *renewal, struct gv_config *next)
 {
-    for (size_t i = 0; i < LIST_COUNT; i++) {
+    for (size_t i = 0; i < GV_WATCHED_LIST_COUNT; i++) {
         gv_config_clear_list(field_of(next, i));
     }
     gv_mem_free(GV_MEM_GENERAL, next->worker_api_key);

@@ -15,15 +15,6 @@ static const char *text_at(const void *field)
     return text != NULL ? text : "";
 }
 
-bool gv_config_lists_differ(const struct gv_config_list *one, const struct gv_config_list *other)
-{
-    bool differ = one->count != other->count;
-    for (size_t i = 0; !differ && i < one->count; i++) {
-        differ = strcmp(one->items[i], other->items[i]) != 0;
-    }
-    return differ;
-}
-
 static bool prefills_differ(const struct gv_config *one, const struct gv_config *other)
 {
     bool differ = one->prefill_count != other->prefill_count;

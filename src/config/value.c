@@ -3,6 +3,7 @@
  */
 #include "config/config_internal.h"
 #include "config/file_path.h"
+#include "config/key_sources.h"
 #include "config/words.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/assert.h"
@@ -234,15 +235,6 @@ static void set_text(struct gv_loading *loading, const struct gv_option *option,
     gv_key_sources_clear(loading->config, option);
 }
 
-void gv_config_clear_list(struct gv_config_list *list)
-{
-    for (size_t i = 0; i < list->count; i++) {
-        gv_mem_free(GV_MEM_GENERAL, list->items[i]);
-    }
-    gv_mem_free(GV_MEM_GENERAL, list->items);
-    *list = (struct gv_config_list){.items = NULL};
-}
-
 static void clear_prefills(struct gv_config *config)
 {
     for (size_t i = 0; i < config->prefill_count; i++) {
@@ -251,25 +243,6 @@ static void clear_prefills(struct gv_config *config)
     gv_mem_free(GV_MEM_GENERAL, config->prefills);
     config->prefills = NULL;
     config->prefill_count = 0;
-}
-
-bool gv_config_append(struct gv_config_list *list, struct gv_slice text)
-{
-    char *copy = gv_mem_new(GV_MEM_GENERAL, text.len + 1);
-    char **items = list->items;
-    if ((list->count & (list->count - 1)) == 0) { /* the room doubles at each power of two */
-        items = gv_mem_resize(GV_MEM_GENERAL, items, (2 * list->count + 1) * sizeof *items);
-    }
-    if (items != NULL) {
-        list->items = items;
-    }
-    if (copy == NULL || items == NULL) {
-        gv_mem_free(GV_MEM_GENERAL, copy);
-        return false;
-    }
-    memcpy(copy, text.data, text.len);
-    list->items[list->count++] = copy;
-    return true;
 }
 
 /* One error is enough, however many values there are. */

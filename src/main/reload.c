@@ -363,6 +363,14 @@ static void log_changes(const struct reload *reload, const struct gv_config *old
             gv_log(GV_LOG_INFO, "reload.changed", GV_STR("option", table[i].name));
         }
     }
+    if (!reload->changes[GV_RELOAD_WORKER_KEY] && gv_config_worker_key(old)[0] != '\0' &&
+        strcmp(gv_config_worker_key(old), gv_config_worker_key(config)) != 0) {
+        /* Event: The only `--api-key` has changed. Workers still get the former one, until the node
+         * restarts. */
+        gv_log(
+            GV_LOG_WARN, "keys.worker_key_kept",
+            GV_STR("advice", "put the engines' key into --worker-api-key-file before a restart"));
+    }
     if (reload->changes[GV_RELOAD_KEYS]) {
         /* Event: A reload or an edit of a key file has changed API keys. The fields count the keys
          * that are in force now. */

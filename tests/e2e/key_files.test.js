@@ -85,6 +85,39 @@ describe('key files', { concurrency: true }, () => {
     await node.logged(/cannot be read, so its keys stay in force/);
   });
 
+  it('count one by one, so that a missing or empty one blocks no other', async (t) => {
+    const [gone, edited, operators, tenants] = ['one\n', 'two\n', '1:a:user:reader\n', 'acme:old\n'].map((text) => makeFile(text));
+    const node = await start(t, () => [], '--api-key-file', gone, '--api-key-file', edited, '--control-plane-api-keys-file', operators,
+      '--tenant-api-keys-file', tenants);
+    rmSync(gone);
+    replaceFile(edited, 'three\n');
+    replaceFile(operators, '');
+    replaceFile(tenants, 'acme:new\n');
+    await readUntil(() => accepted(node, '/v1/models', [...KEYS, 'reader', 'old', 'new']), (found) => found === 'one three new');
+    replaceFile(tenants, 'acme:old\n');
+    await readUntil(() => accepted(node, '/v1/models', [...KEYS, 'old', 'new']), (found) => found === 'one three old');
+  });
+
+  it('that a refused reload has replaced do not bring their keys back', async (t) => {
+    const [first, second, tenants] = ['one\ntwo\n', 'two\n', 'acme:old\n'].map((text) => makeFile(text));
+    const node = await start(t, () => [`api_key_file: ${first}`], '--tenant-api-keys-file', tenants);
+    node.configure(`api_key_file: ${second}`, 'block_bytes: 128');
+    node.child.kill('SIGHUP');
+    await node.logged(/needs a restart/);
+    replaceFile(tenants, 'acme:three\n');
+    await readUntil(() => accepted(node, '/v1/models', ['three']), Boolean);
+    assert.equal(await accepted(node, '/v1/models', KEYS), 'two three');
+  });
+
+  it("never give engines an operator's key", async (t) => {
+    const worker = makeFile('for-engines\n');
+    const node = await start(t, () => [], '--worker-api-key-file', worker, '--control-plane-api-keys', '1:ops:admin:for-operators');
+    replaceFile(worker, 'for-operators\n');
+    await node.logged(/keys\.unusable.*every engine would get it/);
+    await (await fetch(`${node.url}/v1/completions`, { method: 'POST', body: '{"model": "m", "prompt": "a"}' })).text();
+    assert.deepEqual(node.seen, ['Bearer for-engines']);
+  });
+
   it('are followed again after reloads, which keep the limits of tenants', async (t) => {
     const file = makeFile('acme:one\n');
     const lines = (model) => [`tenant_api_keys_file: ${file}`, `tenant_models: ["acme=${model}"]`];
@@ -101,14 +134,15 @@ describe('key files', { concurrency: true }, () => {
   });
 
   it('give workers and providers their new keys', async (t) => {
-    const [worker, provider] = [makeFile('old-worker\n'), makeFile('old-provider\n')];
-    const node = await start(t, ({ url }) => [`worker_api_key_file: ${worker}`, `provider: ["p=${url}/v1"]`, 'provider_model: ["cloud=p:remote"]',
-      `provider_api_key_file: ["p=${provider}"]`, 'allow_providers_without_tenant: true']);
+    const [worker, provider, gone] = ['old-worker\n', 'old-provider\n', 'other\n'].map((text) => makeFile(text));
+    const node = await start(t, ({ url }) => [`worker_api_key_file: ${worker}`, `provider: ["p=${url}/v1", "q=${url}/q"]`, 'provider_model: ["cloud=p:remote"]',
+      `provider_api_key_file: ["p=${provider}", "q=${gone}"]`, 'allow_providers_without_tenant: true']);
     const keyFor = async (model) => {
       await (await fetch(`${node.url}/v1/chat/completions`, { method: 'POST', body: JSON.stringify({ model, messages: [] }) })).text();
       return node.seen.at(-1);
     };
     assert.deepEqual([await keyFor('m'), await keyFor('cloud')], ['Bearer old-worker', 'Bearer old-provider']);
+    rmSync(gone);
     replaceFile(worker, 'new-worker\n');
     replaceFile(provider, 'new-provider\n');
     await until('both keys', async () => await keyFor('m') === 'Bearer new-worker' && await keyFor('cloud') === 'Bearer new-provider');

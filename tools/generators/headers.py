@@ -27,8 +27,9 @@ USES = [
 # In a file that handles headers, a string such as "thread-id" is taken for one, unless it is listed here.
 HYPHENATED = r'"([A-Za-z]\w*(?:-\w*)+)"'
 NOT_HEADERS = {
-    *"100-continue ai-sdk event-stream grapevine-peer no-cache openai-chat req- same-origin vllm-mooncake x-gzip".split(),
+    *"100-continue ai-sdk event-stream grapevine-peer no-cache openai-chat req- vllm-mooncake x-gzip".split(),
     "x-anthropic-billing-header",  # a line of a prompt
+    "same-origin",  # a value of Sec-Fetch-Site
 }
 DECISIONS = "src/proxy/relay/decision_headers.c"
 

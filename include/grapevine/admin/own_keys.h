@@ -15,8 +15,7 @@
 #define GV_ADMIN_OWN_KEYS_H
 
 #include "grapevine/crypto/operator_key.h"
-#include "grapevine/gossip/engine.h"
-#include "grapevine/mesh/mesh.h"
+#include "grapevine/mesh/view.h"
 #include "grapevine/proxy/access/principal.h"
 
 /* Limit of clusters, in ms: The time for which a node accepts another node's signed query. Beyond:

@@ -63,10 +63,11 @@ enum gv_admin_access {
 /* The options whose key files a node watches; see key_renewal.h. */
 #define GV_WATCHED_OPTION_COUNT 5
 
-/* Where the keys of such an option are from. Both lists are owned. */
+/* Where the keys of such an option are from. The lists are owned, and empty without `files`. */
 struct gv_key_sources {
     struct gv_config_list files; /* regular files, which can be read again */
-    struct gv_config_list given; /* the keys from all other places; empty without `files` */
+    struct gv_config_list read;  /* the keys of these, each behind its file's index and a blank */
+    struct gv_config_list given; /* the keys from all other places */
 };
 
 struct gv_config {

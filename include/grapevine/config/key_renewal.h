@@ -7,8 +7,9 @@
  * providers.
  *
  * The result is a *renewal*: a configuration that owns its keys, and borrows all other values from
- * the one that it was made from. If the files have an error, it lacks the keys that were deleted,
- * and has no new ones. A file that cannot be read changes nothing, as with a certificate.
+ * the one that it was made from. If an option's files have an error, it lacks the keys that were
+ * deleted there, and has no new ones. A file that cannot be read changes nothing, as with a
+ * certificate.
  */
 #ifndef GV_CONFIG_KEY_RENEWAL_H
 #define GV_CONFIG_KEY_RENEWAL_H
@@ -29,7 +30,8 @@ bool gv_key_files_are_same(const struct gv_config *one, const struct gv_config *
 /**
  * Make `next` from `old` and its key files. Errors in these are appended to `messages`, as by
  * gv_config_load_into(). `wanted` may be NULL; otherwise keys of callers that it lacks are left
- * out. Returns false if memory has run out. In any case, call gv_key_renewal_deinit().
+ * out, and none are added. Returns false if memory has run out. In any case, call
+ * gv_key_renewal_deinit().
  */
 [[nodiscard]] bool gv_key_renewal_init(struct gv_key_renewal *renewal, const struct gv_config *old,
                                        const struct gv_config *wanted, char **environment,

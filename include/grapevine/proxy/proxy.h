@@ -60,7 +60,7 @@ struct gv_proxy_events {
     /** Who may call such a path, and what is it charged? NULL: as for inference, and nothing. */
     struct gv_route_rule (*rule_of)(enum gv_method method, const char *path);
     /** The role of a key that begins with GV_OWN_KEY_PREFIX. NULL: all such keys are unknown. */
-    enum gv_role (*own_role)(void *owner, const struct gv_head *head, struct gv_slice key);
+    gv_own_role_fn own_role;
     /** Does the answer to such a request depend on its body? Others are not stored. NULL: always.
      */
     bool (*takes_body)(enum gv_method method, const char *path);
@@ -107,6 +107,13 @@ struct gv_proxy_shared {
     const struct gv_proxy_events *events; /* static */
     void *owner;                          /* first argument of the events */
 };
+
+static inline struct gv_known_keys gv_proxy_known_keys(const struct gv_proxy_shared *shared)
+{
+    return (struct gv_known_keys){shared->config, shared->tenants,
+                                  shared->events != NULL ? shared->events->own_role : NULL,
+                                  shared->owner};
+}
 
 /** Make a struct gv_placement that uses the registry, tries, loads and policies of `shared`. The
  * caller sets the callbacks. `eligible` is working memory for picks, with GV_WORKERS_MAX

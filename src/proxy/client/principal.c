@@ -4,7 +4,6 @@
 #include "grapevine/config/control.h"
 #include "grapevine/crypto/operator_key.h"
 #include "grapevine/http/origin.h"
-#include "grapevine/proxy/proxy.h"
 #include "grapevine/proxy/sender.h"
 #include "proxy/peer/peer.h"
 #include <string.h>
@@ -23,12 +22,11 @@ bool gv_principal_is_operator_key(const struct gv_config *config, struct gv_slic
            gv_control_key_find(&config->control_keys, key, &found);
 }
 
-static void find_by_own_key(const struct gv_proxy_shared *shared, const struct gv_head *head,
+static void find_by_own_key(struct gv_known_keys keys, const struct gv_head *head,
                             struct gv_slice given, struct gv_principal *principal)
 {
-    bool has_own_keys = shared->events != NULL && shared->events->own_role != NULL;
-    principal->role = has_own_keys && gv_slice_starts_with(given, GV_OWN_KEY_PREFIX)
-                          ? shared->events->own_role(shared->owner, head, given)
+    principal->role = keys.own_role != NULL && gv_slice_starts_with(given, GV_OWN_KEY_PREFIX)
+                          ? keys.own_role(keys.owner, head, given)
                           : GV_ROLE_UNKNOWN;
     if (principal->role != GV_ROLE_UNKNOWN) {
         principal->operator_id = gv_slice_text("own");
@@ -37,14 +35,14 @@ static void find_by_own_key(const struct gv_proxy_shared *shared, const struct g
     }
 }
 
-void gv_principal_find(const struct gv_proxy_shared *shared, const struct gv_head *head,
+void gv_principal_find(struct gv_known_keys keys, const struct gv_head *head,
                        struct gv_principal *principal)
 {
-    const struct gv_config *config = shared->config;
-    *principal = (struct gv_principal){
-        .role = GV_ROLE_ANONYMOUS,
-        .needs_no_key = config->api_keys.count == 0 && shared->tenants == NULL,
-        .is_named_tenant = gv_sender_named_tenant(config, head).len > 0};
+    const struct gv_config *config = keys.config;
+    *principal =
+        (struct gv_principal){.role = GV_ROLE_ANONYMOUS,
+                              .needs_no_key = config->api_keys.count == 0 && keys.tenants == NULL,
+                              .is_named_tenant = gv_sender_named_tenant(config, head).len > 0};
     struct gv_slice given = gv_principal_key(head);
     if (given.len == 0) {
         /* An empty bearer token is a key that the client has failed to fill in. */
@@ -52,7 +50,7 @@ void gv_principal_find(const struct gv_proxy_shared *shared, const struct gv_hea
         principal->role = has_scheme ? GV_ROLE_UNKNOWN : GV_ROLE_ANONYMOUS;
         return;
     }
-    const struct gv_api_key *key = gv_tenants_find_key(shared->tenants, given);
+    const struct gv_api_key *key = gv_tenants_find_key(keys.tenants, given);
     struct gv_control_key control;
     if (key != NULL) {
         principal->role = key->tenant != NULL ? GV_ROLE_TENANT : GV_ROLE_CLIENT;
@@ -66,7 +64,7 @@ void gv_principal_find(const struct gv_proxy_shared *shared, const struct gv_hea
         principal->operator_id = control.id;
         principal->operator_name = control.name;
     } else {
-        find_by_own_key(shared, head, given, principal);
+        find_by_own_key(keys, head, given, principal);
     }
 }
 

@@ -254,7 +254,7 @@ enum gv_problem gv_request_head_judge(struct gv_client *client)
     drop_trailing_slashes(client);
     client->problem_detail = NULL;
     const struct gv_proxy_shared *shared = client->proxy->shared;
-    gv_principal_find(shared, head, &client->principal);
+    gv_principal_find(gv_proxy_known_keys(shared), head, &client->principal);
     client->tenant = client->principal.role == GV_ROLE_TENANT ? &client->principal.tenant : NULL;
     enum gv_problem problem = find_route(client, head);
     enum gv_clearance clearance = guard(client, head);

@@ -55,7 +55,7 @@ static void show(const char *authorization)
     CU_ASSERT_EQUAL(
         gv_addr_parse(gv_slice_text(gv_addr_is_loopback(&from) ? peer : "10.0.0.1"), 30000, &to),
         GV_OK);
-    gv_principal_find(&shared, &head, &request.principal);
+    gv_principal_find(gv_proxy_known_keys(&shared), &head, &request.principal);
     gv_principal_locate(&request.principal, &head, &from, &to);
 }
 

@@ -27,6 +27,8 @@ static void contradicting_options_are_errors(void)
     refuses(FLAGS("--worker-urls", "http://a:1", "http://A:1/"), "http://a:1 is given twice");
     refuses(FLAGS("--port", "29000"), "--port and --prometheus-port are both 29000");
     refuses(FLAGS("--enable-mesh", "--mesh-port", "30000"), "--mesh-port 30000 is also --port");
+    refuses(FLAGS("--control-plane-api-keys", "1:a:admin:k", "--worker-admin-api-key", "k"),
+            "--worker-admin-api-key is the key of the operator '1'");
     refuses(FLAGS("--admin-access", "all"), "'all' is not local, operators or clients");
     refuses(FLAGS("--retry-initial-backoff-ms", "31s"), "is larger than --retry-max-backoff-ms");
     refuses(FLAGS("--first-byte-timeout-secs", "1801"), "is larger than --request-timeout-secs");

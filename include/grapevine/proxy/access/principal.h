@@ -85,9 +85,19 @@ enum gv_clearance {
 /** The key that a request shows, borrowed from `head`. Empty: it shows none. */
 struct gv_slice gv_principal_key(const struct gv_head *head);
 
-struct gv_proxy_shared;
+/** The role that a key with GV_OWN_KEY_PREFIX gives to the request `head`. */
+typedef enum gv_role (*gv_own_role_fn)(void *owner, const struct gv_head *head,
+                                       struct gv_slice key);
 
-void gv_principal_find(const struct gv_proxy_shared *shared, const struct gv_head *head,
+/* The keys that a node knows. Everything is borrowed. */
+struct gv_known_keys {
+    const struct gv_config *config;
+    const struct gv_tenants *tenants; /* NULL: `config` has none of tenants or clients */
+    gv_own_role_fn own_role;          /* NULL: the node has made none */
+    void *owner;
+};
+
+void gv_principal_find(struct gv_known_keys keys, const struct gv_head *head,
                        struct gv_principal *principal);
 
 /** For a route of the admin API: note where the request is from, by the ends of its connection. */
