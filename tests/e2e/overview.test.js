@@ -174,10 +174,10 @@ test('a node that hangs delays the overview until the timeout, and no stop', asy
   const a = await startMember(t, 'a', null, ...workers, '--dashboard-timeout-secs', '0.2');
   const c = await startMember(t, 'c', a);
   let isAskedByC = false;
-  await startImpostor(t, a, (request) => { isAskedByC ||= request.url.includes('prefill_secs=7'); });
+  await startImpostor(t, a, (request) => { isAskedByC ||= request.url.includes('prefill_secs=600'); });
   assert.match((await overviewWhen(a, allReady(3))).nodes[1].no_report, /timeout/);
   await until('c knows b', async () => (await (await fetch(`${c.url}/grapevine/v1/nodes`)).json()).nodes.length === 3);
-  fetch(`${c.metrics}/grapevine/v1/overview?prefill_secs=7`).catch(() => {});
+  fetch(`${c.metrics}/grapevine/v1/overview?prefill_secs=600`).catch(() => {});
   await until('c waits for b', () => isAskedByC);
   assert.equal(await stop(c), 0);
 });

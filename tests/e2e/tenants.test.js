@@ -34,7 +34,7 @@ const sum = (items, value) => items.reduce((total, item) => total + Number(value
 const countsOfLines = (lines) => [lines.length, sum(lines, (line) => line.status === 429), sum(lines, (line) => line.prompt_tokens ?? 0),
   sum(lines, (line) => Math.max(line.prompt_cached_tokens ?? 0, 0)), sum(lines, (line) => line.output_tokens ?? 0)];
 const countsOfRow = (row) => [row.requests, row.limited, row.prompt_tokens, row.cached_tokens, row.output_tokens];
-const pageOf = async (node) => validText(await (await fetch(`${node.metrics}/metrics`)).arrayBuffer());
+const pageOf = async (node) => validText(await (await fetch(`${node.metrics}/metrics`, { headers: bearer(node.key) })).arrayBuffer());
 const valuesOf = (page, pattern) => page.split('\n').filter((line) => new RegExp(`^${pattern}`).test(line)).map((line) => line.split(' ').pop());
 const countsOfPage = (page, tenant) => [`ended_total{tenant="${tenant}"`, `limited_total{tenant="${tenant}"`,
   ...['prompt', 'cached', 'output'].map((kind) => `tokens_total{tenant="${tenant}".*kind="${kind}"`)]
