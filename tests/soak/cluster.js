@@ -91,6 +91,10 @@ export class Node {
     run.ended.then((end) => run.endedBy ?? this.cluster.onDeath(new Error(`${this.name} has ended with ${end}`)));
   }
 
+  async statusFor(key, path) {
+    return (await ask(this.adminUrl + path, { headers: { authorization: `Bearer ${key}` } })).response.status;
+  }
+
   async admin(method, path, body) {
     const headers = { authorization: `Bearer ${ADMIN_KEY}` };
     const { response, text } = await ask(this.adminUrl + path, { method, headers, body: body && JSON.stringify(body) });
@@ -105,6 +109,7 @@ export class Cluster {
   references = {}; // for each model an engine that no node knows and no fault touches
   change = {}; // the options that the last reload has changed
   reloadCount = 0;
+  spareKeyCount = 0;
 
   // `program` is the node's, `tools` the folder of mockworker and vinectl, and `folder` takes all files.
   static async create({ program, tools, folder, clients }, random) {
@@ -126,9 +131,11 @@ export class Cluster {
     }
     writeFileSync(`${folder}/admin.key`, ADMIN_KEY, { mode: 0o600 });
     writeFileSync(`${folder}/provider.key`, PROVIDER_KEY, { mode: 0o600 });
+    writeFileSync(`${folder}/spare.keys`, 'acme:spare-0\n', { mode: 0o600 });
     const workers = cluster.engines.map(({ url, role, labels }) => ({ url, worker_type: role, labels }));
     writeFileSync(`${folder}/workers.json`, JSON.stringify({ workers }));
     cluster.options = { ...optionsOf(cluster.models, clients), discovery_file: `${folder}/workers.json`,
+      tenant_api_keys_file: `${folder}/spare.keys`,
       provider: [`paid=${cluster.provider.url}/v1`], provider_api_key_file: [`paid=${folder}/provider.key`] };
     for (const name of ['node-a', 'node-b', 'node-c']) cluster.nodes.push(await Node.create(cluster, name));
     return cluster;

@@ -1,6 +1,6 @@
 // What goes wrong, and what operators do meanwhile. Each fault undoes itself before it returns.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { VIEWS, view } from './checks/views.js';
 import { CHANGES, NAMES } from './features.js';
@@ -179,6 +179,21 @@ const ofRules = {
   }),
 };
 
+// No client uses the spare key, but each edit of its file gives the nodes new tables of all keys.
+const ofKeys = {
+  'key replaced': async (cluster) => {
+    const [old, fresh] = [`spare-${cluster.spareKeyCount}`, `spare-${++cluster.spareKeyCount}`];
+    cluster.reloadCount += 1;
+    writeFileSync(`${cluster.folder}/spare.new`, `acme:${fresh}\n`, { mode: 0o600 });
+    renameSync(`${cluster.folder}/spare.new`, `${cluster.folder}/spare.keys`);
+    for (const node of cluster.nodes) {
+      await eventually(async () => assert.deepEqual(
+        [await node.statusFor(old, '/v1/models'), await node.statusFor(fresh, '/v1/models'), await node.statusFor(fresh, '/workers')],
+        [401, 200, 401]));
+    }
+  },
+};
+
 const ofViews = Object.fromEntries(VIEWS.map((command) => [`vinectl ${command}`, (cluster) => view(cluster, command)]));
 
 // A lane is a list of faults that happen one after the other. Lanes run at the same time, so their faults overlap.
@@ -192,5 +207,5 @@ export const lanesOf = (cluster) => {
   };
   const ofCluster = (faults) => lane(faults, (fault) => (random) => fault(cluster, random));
   const models = new Set(cluster.engines.map(({ model }) => model));
-  return [...[...models].map(ofModel), ...[ofNodes, ofRules, ofProvider, ofViews, ofStore].map(ofCluster)];
+  return [...[...models].map(ofModel), ...[ofNodes, ofRules, ofProvider, ofViews, ofStore, ofKeys].map(ofCluster)];
 };
