@@ -343,7 +343,8 @@ static enum gv_err tell_mesh(struct reload *reload)
         err = gv_mesh_set_option_rules(node->mesh, config);
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_WORKER_KEY]) {
-        err = gv_mesh_set_worker_key(node->mesh, gv_config_worker_key(config));
+        err = gv_mesh_set_worker_key(node->mesh, gv_config_worker_key(config),
+                                     gv_config_added_workers_get_key(config));
     }
     if (err == GV_OK &&
         (reload->changes[GV_RELOAD_WORKERS] || reload->changes[GV_RELOAD_WORKER_KEY])) {

@@ -303,6 +303,7 @@ struct gv_worker_records {
     bool has_stale_opinions; /* of workers that were removed */
     bool is_unsettled;       /* gv_worker_records_settle() has work */
     const char *default_key; /* borrowed; for workers without their own */
+    bool is_key_for_added;
     struct gv_past_removals past_removals;
 };
 
@@ -335,7 +336,7 @@ void gv_worker_records_withdraw_opinions(struct gv_mesh *mesh);
 /** Forget workers that were removed `after_ms` ago. */
 void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t after_ms);
 /** See gv_mesh_set_worker_key(). */
-void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key);
+void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key, bool is_for_added);
 /** Do what had to wait: drop removed workers that are empty, add those for which there was no
  * room. Not from inside the engine. */
 void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms);

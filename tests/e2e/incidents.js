@@ -220,7 +220,7 @@ export const INCIDENTS = {
       await order(urls[0], 'turns', { turns: [{ text: 'Vines climb towards the light, and hold on to whatever they find on their way.' }] });
       await order(urls[0], 'break', { at: 'text' });
       const body = JSON.stringify({ model: 'mock-model', stream: true, max_tokens: 100, messages: [{ role: 'user', content: 'Why?' }] });
-      await (await fetch(`${nodes[0].url}/v1/messages`, { method: 'POST', body })).text();
+      await (await fetch(`${nodes[0].url}/v1/messages`, { method: 'POST', body })).text().catch(() => {}); // The stream is cut.
       const { answers } = await (await fetch(`${urls[0]}/_mock/turns`)).json();
       scene.agents(nodes, { count: 8, change: (request) => { request.messages.length = 2; } });
       return { node: nodes[0], culprit: urls.find((url) => !url.endsWith(`:${answers[0].port}`)) };

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { inMesh, startNode, startReadyNode } from './cluster.js';
+import { inMesh, startNode, startReadyCluster, startReadyNode } from './cluster.js';
 import { makeFile, makeFolder } from './files.js';
 import { stop } from './programs.js';
 import { ENGINE_ROUTES, OWN_ROUTES } from './route_table.js';
@@ -125,3 +125,19 @@ test('an engine that demands a key gets none of a client, and the node names the
   await node.logged(/set --worker-api-key/);
   assert.deepEqual(marksIn(heard), []);
 });
+
+for (const [access, marks] of [['local', ['worker']], ['clients', []]]) {
+  test(`with --admin-access ${access}, an added worker gets --worker-api-key from ${marks.length > 0 ? 'every' : 'no'} node`, async (t) => {
+    const [engine, added] = await Promise.all(['m', 'added'].map((model) => startQuoter(t, model)));
+    const nodes = await startReadyCluster(t, 2, ['--worker-urls', engine.url, '--worker-api-key', key('worker'), '--admin-access', access]);
+    assert.equal((await fetch(`${nodes[0].url}/workers`, { method: 'POST', body: JSON.stringify({ url: added.url }) })).status, 202);
+    for (const node of nodes) {
+      await readUntil(async () => (await (await fetch(`${node.url}/readiness`)).json()).healthy_workers, (count) => count === 2);
+      added.heard = '';
+      await (await fetch(`${node.url}/v1/completions`, { method: 'POST', body: body('added') })).text();
+      assert.match(added.heard, /v1\/completions/);
+      assert.deepEqual(marksIn(added.heard), marks);
+    }
+    assert.deepEqual(marksIn(engine.heard), ['worker']);
+  });
+}

@@ -6,6 +6,7 @@ import { folder, replaceFile } from './files.js';
 import { freePort } from './ports.js';
 import { launch, startServer } from './programs.js';
 import { until } from './until.js';
+import { SHARING } from './views.js';
 import { expectRun, vinectl, vinectlAt } from './vinectl.js';
 
 export const NAME = 'router.test';
@@ -38,9 +39,9 @@ export const startBehindName = async (t, { options = () => [], programs = () => 
   const cluster = { home, port, hosts, nodes: {}, ring: `${home}/first.keys` };
   mkdirSync(home);
   expectRun(await vinectl(['keys', 'generate', cluster.ring]), 0);
-  cluster.configure = (name, lines) => replaceFile(`${home}/${name}.yaml`, ['api_key: [sesame]', 'admin_access: clients', ...lines, ''].join('\n'));
+  cluster.configure = (name, lines) => replaceFile(`${home}/${name}.yaml`, ['api_key: [sesame]', ...lines, ''].join('\n'));
   cluster.start = async (name, host = hosts[NODES.indexOf(name)]) => {
-    const node = await startNode(t, { programs: programs(name) }, '--config', `${home}/${name}.yaml`, '--node-name', name,
+    const node = await startNode(t, { ...SHARING, programs: programs(name) }, '--config', `${home}/${name}.yaml`, '--node-name', name,
       '--host', host, '--port', port, '--prometheus-host', host,
       '--mesh-host', host, '--mesh-port', meshPort, '--seeds', ...hosts.map((other) => `${other}:${meshPort}`),
       '--state-dir', `${home}/${name}`, ...(hasRing ? ['--mesh-keyring', `${home}/${name}.keys`] : ['--mesh-insecure']));

@@ -286,8 +286,7 @@ static void nodes_without_a_common_key_log_both_ids_and_a_remedy(void)
     (void)snprintf(line, sizeof line, "what=key ours=%s theirs=%s", gv_key_id_format(old_key, ours),
                    gv_key_id_format(new_key, theirs));
     CU_ASSERT_EQUAL(logged(line), 1);
-    CU_ASSERT_EQUAL(logged("--mesh-keyring file; after a rotation that of a node that took part"),
-                    2);
+    CU_ASSERT_EQUAL(logged("their own; after a rotation that of a node that took part"), 2);
     CU_ASSERT_EQUAL(logged("session.broken"), 0);
     end_with_keys();
 }

@@ -73,7 +73,7 @@ static void a_worker_that_only_others_still_list_keeps_its_key(void)
     shares.api_key[0] = '\0';
     shares.node_key = "of the first configuration";
     begin_listing();
-    CU_ASSERT_EQUAL(gv_mesh_set_worker_key(a.mesh, "of the node"), GV_OK);
+    CU_ASSERT_EQUAL(gv_mesh_set_worker_key(a.mesh, "of the node", true), GV_OK);
     list(&a, flag_worker(WORKER));
     list(&a, shares);
     list(&b, flag_worker(WORKER));

@@ -79,7 +79,7 @@ static void an_operation_without_room_is_counted_and_published_once_there_is_som
     CU_ASSERT_EQUAL(gv_mesh_put_worker(a.mesh, &worker), GV_EFULL);
     CU_ASSERT_EQUAL(gv_mesh_delete_worker(a.mesh, WORKER), GV_EFULL);
     CU_ASSERT_EQUAL(gv_mesh_publish_list(a.mesh, 0), GV_EFULL);
-    CU_ASSERT_EQUAL(gv_mesh_set_worker_key(a.mesh, ""), GV_EFULL);
+    CU_ASSERT_EQUAL(gv_mesh_set_worker_key(a.mesh, "", true), GV_EFULL);
     CU_ASSERT_EQUAL(gv_mesh_set_rate_limiter(a.mesh, NULL), GV_EFULL);
     CU_ASSERT_EQUAL(gv_mesh_set_providers(a.mesh, NULL), GV_EFULL);
     CU_ASSERT_EQUAL(gv_mesh_put_setting(a.mesh, "x", "1"), GV_EFULL);

@@ -53,11 +53,11 @@ static void a_new_key_of_the_node_replaces_only_the_former_one(void)
     add(&b, "http://foreign:1");
     CU_ASSERT_STRING_EQUAL(key_at(&a, WORKER), "old");
     CU_ASSERT_STRING_EQUAL(key_at(&a, "http://foreign:1"), "old");
-    CU_ASSERT_EQUAL(gv_mesh_set_worker_key(a.mesh, "new"), GV_OK);
+    CU_ASSERT_EQUAL(gv_mesh_set_worker_key(a.mesh, "new", true), GV_OK);
     settle();
     CU_ASSERT_STRING_EQUAL(key_at(&a, WORKER), "new");
     CU_ASSERT_STRING_EQUAL(key_at(&a, "http://foreign:1"), "new");
-    CU_ASSERT_STRING_EQUAL(key_at(&a, OTHER), "");
+    CU_ASSERT_STRING_EQUAL(key_at(&a, OTHER), "new");
     CU_ASSERT_STRING_EQUAL(key_at(&a, "http://own:1"), "secret");
     end();
 }

@@ -156,9 +156,9 @@ static void an_engine_that_listens_only_on_loopback_serves_its_host_and_is_repor
         gv_hosts_chat_some(&fleet, i, 10 * (int)i, 5);
         CU_ASSERT_EQUAL(engine_stat(i, "requests"), 5);
     }
-    /* As at a node alone, the only engine gets a request that names another model. */
+    /* As at a node alone, a request that names another model is refused. */
     CU_ASSERT_EQUAL(tell(0, "POST", "/v1/completions", "{\"model\":\"none\",\"prompt\":\"a\"}"),
-                    200);
+                    404);
     GV_AWAIT_THAT(gv_hosts_vinectl(&fleet, 0, "status", NULL), ==, 0);
     CU_ASSERT_TRUE(gv_hosts_vinectl_said("An engine is reachable only from its own host"));
     CU_ASSERT_EQUAL(vinectl_workers(1, "drain", "localhost:8000"), 0);

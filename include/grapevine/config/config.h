@@ -132,6 +132,9 @@ const char *gv_config_worker_admin_key(const struct gv_config *config, bool is_a
  * there is exactly one, as in SMG. "": none. Borrowed. */
 const char *gv_config_worker_key(const struct gv_config *config);
 
+/** Do workers that were added over the API get that key too? */
+bool gv_config_added_workers_get_key(const struct gv_config *config);
+
 /** Are workers looked for in Kubernetes? */
 bool gv_config_selects_workers(const struct gv_config *config);
 

@@ -153,8 +153,10 @@ GV_MUST_USE enum gv_err gv_mesh_act_on_worker(struct gv_mesh *mesh, const char *
                                               enum gv_worker_action action);
 
 /** Replace this node's key for workers that have none of their own. `key` is borrowed until the
- * node ends. Any thread. Errors: GV_EFULL. */
-GV_MUST_USE enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key);
+ * node ends. `is_for_added`: workers that were added over the API get it too. Any thread. Errors:
+ * GV_EFULL. */
+GV_MUST_USE enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key,
+                                               bool is_for_added);
 
 /**
  * Set `name` on every node, now and later ones; `value` NULL: unset it. The caller has checked that

@@ -56,8 +56,9 @@ struct worker_command {
     struct command head;
     enum gv_worker_action action; /* of ACTION */
     struct gv_now accepted;       /* of ACTION: when it was posted */
-    struct gv_worker worker;      /* whole for PUT and LIST; else only the URL, or the key */
-    const char *models[];         /* the names of its models, followed by their texts */
+    struct gv_worker
+        worker; /* whole for PUT and LIST; else only the URL, or the key and who gets it */
+    const char *models[]; /* the names of its models, followed by their texts */
 };
 
 struct list_command {
@@ -223,13 +224,14 @@ enum gv_err gv_mesh_act_on_worker(struct gv_mesh *mesh, const char *url,
     return post_url(mesh, COMMAND_ACTION, url, action);
 }
 
-enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key)
+enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key, bool is_for_added)
 {
     struct worker_command *command = write_command(mesh, COMMAND_WORKER_KEY, sizeof *command);
     if (command == NULL) {
         return GV_EFULL;
     }
     command->worker.node_key = key;
+    command->worker.by_operator = is_for_added;
     return post(mesh, command);
 }
 
@@ -373,7 +375,8 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         break;
     }
     case COMMAND_WORKER_KEY:
-        gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.node_key);
+        gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.node_key,
+                                  ((const struct worker_command *)command)->worker.by_operator);
         break;
     case COMMAND_PROVIDERS:
         gv_provider_sync_set(mesh, ((const struct providers_command *)command)->providers);

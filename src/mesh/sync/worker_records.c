@@ -90,6 +90,9 @@ static void set_source_and_key(const struct gv_mesh *mesh, const struct record *
         memcpy(worker->api_key, listed->api_key, sizeof worker->api_key);
         worker->node_key = listed->node_key != NULL ? worker->node_key : NULL;
     }
+    if (worker->by_operator && listed == NULL && !mesh->worker_records.is_key_for_added) {
+        worker->node_key = NULL;
+    }
 }
 
 static void add_worker(struct gv_mesh *mesh, const struct gv_shared_record *from,
@@ -485,12 +488,13 @@ void gv_worker_records_relist(struct gv_mesh *mesh, const char *url, const struc
     }
 }
 
-void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key)
+void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key, bool is_for_added)
 {
     struct gv_worker_records *records = &mesh->worker_records;
     struct gv_slice url;
     void *value;
     records->default_key = key;
+    records->is_key_for_added = is_for_added;
     for (size_t at = 0; gv_map_next(&records->by_url, &at, &url, &value);) {
         struct record *record = value;
         record->node_key = record->node_key != NULL ? key : NULL;
@@ -548,7 +552,8 @@ void gv_worker_records_open(struct gv_mesh *mesh)
     gv_map_init(&mesh->worker_records.by_url, GV_MEM_GOSSIP, RECORDS_MAX, secret);
     gv_past_removals_init(&mesh->worker_records.past_removals);
     if (mesh->options.config != NULL) {
-        gv_worker_records_set_key(mesh, gv_config_worker_key(mesh->options.config));
+        gv_worker_records_set_key(mesh, gv_config_worker_key(mesh->options.config),
+                                  gv_config_added_workers_get_key(mesh->options.config));
     }
 }
 

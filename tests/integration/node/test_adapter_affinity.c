@@ -14,13 +14,19 @@
 #define BURST_MAX   48
 
 /* `naming` is the JSON before the number of the adapter. */
-static int post_to(uint16_t port, const char *path, const char *naming, uint64_t adapter)
+/* The text is valid until the next call. */
+static const char *body_for(const char *path, const char *naming, uint64_t adapter)
 {
     static int count;
-    char body[160];
+    static char body[160];
     (void)snprintf(body, sizeof body, "{%s%d\",\"max_tokens\":8,\"%s\":\"%d\"}", naming,
                    (int)adapter, strstr(path, "embed") != NULL ? "input" : "prompt", count++);
-    return gv_talk_post(port, path, body);
+    return body;
+}
+
+static int post_to(uint16_t port, const char *path, const char *naming, uint64_t adapter)
+{
+    return gv_talk_post(port, path, body_for(path, naming, adapter));
 }
 
 static int post(const char *path, const char *naming, uint64_t adapter)
@@ -134,8 +140,8 @@ static void a_hot_adapter_spreads_and_shrinks_back(void)
 
 static int free_candidates(size_t node, const char *naming, uint64_t adapter)
 {
-    struct gv_reply reply =
-        gv_talk_finish(post_to(world.nodes[node].port, "/grapevine/v1/explain", naming, adapter));
+    struct gv_reply reply = gv_talk_ask(world.nodes[node].port, "POST", "/grapevine/v1/explain",
+                                        NULL, body_for("", naming, adapter));
     CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"model_load\":"), (int)world.worker_count);
     return gv_test_count(reply.body, "\"model_load\":0.0,");
 }

@@ -84,7 +84,7 @@ static void last_key_of_a_kind_is_taken_away_by_a_restart_only(void)
     (void)gv_test_file("node.yaml", "queue_size: 7\n");
     reload(node, "only a restart takes away the last");
     CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "hers"), 200);
-    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/v1/models", "other"), 401);
+    CU_ASSERT_EQUAL(gv_talk_get_with_key(node->port, "/workers", "other"), 401);
     gv_world_end(&world);
 }
 

@@ -139,8 +139,12 @@ static void a_key_file_serves_router_and_vinectl(void)
     memcpy(text + len + 4096, "\r\n", 3);
     snprintf(path, sizeof path, "%s/shared.keys", gv_test_folder());
     gv_test_write(path, text);
-    struct gv_world_node *node = gv_world_add_node(
-        &world, ARGS("--api-key-file", path, "--admin-access", "clients", "--state-dir="));
+    struct gv_world_node *node =
+        gv_world_add_node(&world, ARGS("--api-key-file", path, "--admin-access", "clients"));
+    char own[sizeof node->process.log +
+             32]; /* Without it, vinectl has only the key that it is given. */
+    snprintf(own, sizeof own, "%s.state/" GV_OPERATOR_KEY_FILE, node->process.log);
+    CU_ASSERT_EQUAL(remove(own), 0);
     CU_ASSERT_EQUAL(run(node->port, ARGS("nodes")), 5);
     CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "nodes")), 0);
     setenv("VINECTL_API_KEY_FILE", path, 1); /* which a router does not read */
