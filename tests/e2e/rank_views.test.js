@@ -230,7 +230,8 @@ describe('the rank of a request', { concurrency: 4 }, () => {
 
   test('is explained, also if the client names it', async (t) => {
     const engine = await mock(t, ...VLLM);
-    const nodes = await startReadyCluster(t, 2, ['--worker-urls', engine.url]);
+    // Without a salt, the tenant below finds the same cache as the first request.
+    const nodes = await startReadyCluster(t, 2, ['--worker-urls', engine.url, '--tenant-cache-salt=false']);
     await Promise.all(nodes.map((node) => awaitRouting(node)));
     await turn(nodes[0], 'a', 1, 2);
     await awaitGossip(nodes);

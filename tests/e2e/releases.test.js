@@ -73,7 +73,9 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     await assertKept(await offered.changeFields(old, spare), 20, () => offered.changeFields(node, spare));
     await Promise.all([old, node].map(offered.causeWaste));
     for (const waiting of await Promise.all([old, node].map(offered.causeWait))) fields.after(() => waiting.destroy());
-    await assertKept(await offered.readFields(old, routes), 400, async () => {
+    const oldFields = await offered.readFields(old, routes);
+    oldFields.delete('GET metrics /grapevine/v1/openapi.json.paths./health_generate.get.security[].key'); // This probe reads no key now.
+    await assertKept(oldFields, 400, async () => {
       // A report omits figures that are zero lately, and the test of another release may have flushed the engine's cache.
       await offered.awaitAnswer(node);
       return offered.readFields(node, routes);
@@ -92,6 +94,7 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     const inProgram = () => ({ has: (name) => program.includes(`${name}\0`) });
     const events = offered.logEvents(release);
     events.delete('worker.undeleted'); // 0.2.0 has already lost the step whose failure this reported
+    events.delete('metrics.open'); // Metrics that name tenants with keys are never open now.
     await assertKept(events, 60, inProgram);
     await assertKept(offered.counterNames(release), 30, inProgram);
   });
