@@ -29,8 +29,8 @@ static const struct row {
 
 /* SDKs show their users little more than the message, so it says what comes next. */
 static const char *const advices[GV_PROBLEM_COUNT] = {
-    [GV_PROBLEM_NO_MODEL] = "GET /v1/models lists those that are served; the router's "
-                            "--model-alias 'NAME=MODEL' adds a name, and '*=MODEL' all names",
+    [GV_PROBLEM_NO_MODEL] = ("GET /v1/models lists those that are served; the router's "
+                             "--model-alias 'NAME=MODEL' adds a name, and '*=MODEL' all names"),
     [GV_PROBLEM_BODY_TOO_BIG] = "send less, or have that limit raised",
     [GV_PROBLEM_UNPACKED_TOO_BIG] = "send less, or have that limit raised",
     [GV_PROBLEM_NO_AVAILABLE] = "try again later; GET /workers on the router says what is wrong",

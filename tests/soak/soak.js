@@ -131,7 +131,7 @@ export class Soak extends Report {
       await this.check('access', () => checkLine(exchange), exchange);
       await this.check('bills', () => checkBill(this, exchange), exchange);
       await this.check('audit', () => checkEntry(exchange), exchange);
-      await this.check('targets', () => checkTarget(exchange), exchange);
+      await this.check('targets', () => checkTarget(exchange, this.cluster.nodes), exchange);
       await this.check('moves', () => this.moves.check(exchange), exchange);
       if (isMove(exchange.lines[0])) this.count('moves', exchange.lines[0].model);
       addToDailyCount(exchange);

@@ -1,9 +1,15 @@
 // The result of a request for its TTFT target agrees with its times and its end, and the metric with the access log.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { where } from './audit/entries.js';
 import { countersOf, totalOf } from './audit/figures.js';
 
-export const checkTarget = ({ request, lines: [line] }) => {
+// A request that is to leave a stalled worker waits in the queue while that worker still has it. If it stays after all,
+// its first token may have been computed during the queue time.
+const hasStayed = (line, nodes) => new RegExp(`"request\\.stayed".*"request_id":"${line.request_id}"`)
+  .test(readFileSync(`${nodes.find(({ name }) => name === line.node).path}.log`, 'utf8'));
+
+export const checkTarget = ({ request, lines: [line] }, nodes) => {
   if (!line) return;
   const { ttft_result: result, ttft_target_ms: targetMs } = line;
   const said = `the result is '${result}' for a target of ${targetMs} ms`;
@@ -12,7 +18,7 @@ export const checkTarget = ({ request, lines: [line] }) => {
   if (line.outcome !== 'ok' || line.status !== 200 || !line.prompt_tokens) return;
   assert.ok(result && targetMs === (request.targetMs ?? targetMs), said);
   if (line.ttft_ms < targetMs) assert.equal(result, 'met', said);
-  if (line.queue_ms > targetMs) assert.equal(result, 'missed', said);
+  if (line.queue_ms > targetMs) assert.ok(result === 'missed' || (result === 'unknown' && hasStayed(line, nodes)), said);
 };
 
 // The access log has the result for the client's target, if the request has one.
