@@ -12,6 +12,7 @@
 #include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #define NAME_START "open-bills-"
@@ -52,20 +53,23 @@ static void load_file(const char *path, gv_open_bills_fn take, void *taker)
     }
 }
 
+static int is_bills_file(const struct dirent *entry)
+{
+    const char *end = strrchr(entry->d_name, '.');
+    return gv_slice_starts_with(gv_slice_text(entry->d_name), NAME_START) && end != NULL &&
+           strcmp(end, NAME_END) == 0;
+}
+
 void gv_open_bills_load(const char *dir, gv_open_bills_fn take, void *taker)
 {
-    DIR *folder = opendir(dir);
-    if (folder == NULL) {
-        return;
-    }
-    for (const struct dirent *entry; (entry = readdir(folder)) != NULL;) {
+    struct dirent **entries = NULL;
+    int count = scandir(dir, &entries, is_bills_file, alphasort);
+    for (int i = 0; i < count; i++) {
         char path[GV_STATE_PATH_BYTES];
-        const char *end = strrchr(entry->d_name, '.');
-        if (gv_slice_starts_with(gv_slice_text(entry->d_name), NAME_START) && end != NULL &&
-            strcmp(end, NAME_END) == 0 &&
-            snprintf(path, sizeof path, "%s/%s", dir, entry->d_name) < (int)sizeof path) {
+        if (snprintf(path, sizeof path, "%s/%s", dir, entries[i]->d_name) < (int)sizeof path) {
             load_file(path, take, taker);
         }
+        free(entries[i]);
     }
-    (void)closedir(folder);
+    free((void *)entries);
 }
