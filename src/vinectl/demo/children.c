@@ -81,6 +81,8 @@ void children_stop(void)
             pids[slot] = 0;
         }
     }
+    /* It calls only shutdown() and read(), which a signal handler may.
+     * NOLINTNEXTLINE(bugprone-signal-handler,cert-msc54-cpp,cert-sig30-c) */
     scratch_remove();
 }
 
