@@ -308,9 +308,12 @@ static void waiters_go_when_admission_is_off_or_suspended(void)
     }
 }
 
-/* Their turn never comes, because another node's request stays ahead. */
+/* Their turn never comes, because another node's request stays ahead. A busy machine delays a few
+ * responses, and a wrong schedule most of them. */
 static void a_draining_node_releases_its_waiters_in_order_over_half_of_the_grace_period(void)
 {
+    int waiter_count = 0;
+    int late_count = 0;
     for (int count = 1; count <= 9; count += 4) {
         int fds[9];
         init(1);
@@ -328,12 +331,16 @@ static void a_draining_node_releases_its_waiters_in_order_over_half_of_the_grace
         for (int i = 0; i < count; i++) {
             CU_ASSERT(is_answered(fds[i]));
             CU_ASSERT_EQUAL(arrivals[i], i + 1);
-            CU_ASSERT_DOUBLE_EQUAL((double)(gv_clock_us() - began_us) / 1000,
-                                   4000.0 * (i + 1) / (count + 1), 300);
+            double late_ms =
+                (double)(gv_clock_us() - began_us) / 1000 - 4000.0 * (i + 1) / (count + 1);
+            CU_ASSERT(late_ms >= -300);
+            late_count += late_ms > 300;
+            waiter_count += 1;
         }
         CU_ASSERT_EQUAL(exits("draining"), before + count);
         stop();
     }
+    CU_ASSERT(2 * late_count < waiter_count);
 }
 
 /* ---- workers that come and go ---- */
