@@ -333,14 +333,14 @@ static void a_draining_node_releases_its_waiters_in_order_over_half_of_the_grace
             CU_ASSERT_EQUAL(arrivals[i], i + 1);
             double late_ms =
                 (double)(gv_clock_us() - began_us) / 1000 - 4000.0 * (i + 1) / (count + 1);
-            CU_ASSERT(late_ms >= -300);
+            GV_ASSERT_THAT(late_ms, >=, -300);
             late_count += late_ms > 300;
             waiter_count += 1;
         }
         CU_ASSERT_EQUAL(exits("draining"), before + count);
         stop();
     }
-    CU_ASSERT(2 * late_count < waiter_count);
+    GV_ASSERT_THAT(2 * late_count, <, waiter_count);
 }
 
 /* ---- workers that come and go ---- */
