@@ -63,6 +63,9 @@ typedef bool (*gv_splice_choose_fn)(void *owner, struct gv_slice name, struct gv
  */
 bool gv_splice_blank(uint8_t *data, size_t len, gv_splice_choose_fn is_chosen, void *owner);
 
+/** The same for all members `name` of the object in `body`. */
+bool gv_splice_blank_named(struct gv_buf *body, const char *name);
+
 /**
  * Find the raw value of the last member `name` of `object`, borrowed from it.
  * false: there is none, or `object` is not a valid JSON object.

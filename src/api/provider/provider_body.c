@@ -258,12 +258,6 @@ static enum gv_err apply(const struct edit *edit, struct gv_buf *body, char *dro
 
 /* ---- the cache salt ---- */
 
-static bool is_named(void *owner, struct gv_slice name, struct gv_slice value)
-{
-    (void)value;
-    return gv_escape_equals(name, *(const char **)owner);
-}
-
 /* Put the salt of `body` into the field by which the provider separates caches, if it has one. The
  * client's own value of that field only goes into a digest, or it could be that of another. */
 static enum gv_err translate_salt(struct gv_slice body, struct gv_provider_target target,
@@ -283,7 +277,7 @@ static enum gv_err translate_salt(struct gv_slice body, struct gv_provider_targe
     char key[GV_ISOLATION_KEY_BYTES];
     (void)gv_splice_find_set(body, field, &own);
     gv_isolation_cache_key(salt, own, key);
-    (void)gv_splice_blank(out->data + out->start, out->len, is_named, &field);
+    (void)gv_splice_blank_named(out, field);
     return gv_splice_add_last(out, field, gv_slice_text(key));
 }
 

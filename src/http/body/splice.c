@@ -395,6 +395,12 @@ static bool is_named(void *owner, struct gv_slice name, struct gv_slice value)
     return found;
 }
 
+bool gv_splice_blank_named(struct gv_buf *body, const char *name)
+{
+    return gv_splice_blank(body->data + body->start, body->len, is_named,
+                           &(struct names){&name, 1});
+}
+
 enum gv_err gv_splice_take(struct gv_buf *body, const char *const *names, size_t count,
                            struct gv_buf *taken)
 {

@@ -130,20 +130,12 @@ static enum gv_err make_pulling(struct gv_request *request, struct gv_leg *leg)
     return needs_copy ? GV_OK : put_in_front(request, leg, &leg->added);
 }
 
-static bool is_salt(void *owner, struct gv_slice name, struct gv_slice value)
-{
-    (void)owner;
-    (void)value;
-    return gv_escape_equals(name, "cache_salt");
-}
-
 /* It changes a copy, since a later attempt may go to an engine that takes the salt. */
 static enum gv_err make_unsalted(struct gv_leg *leg)
 {
     gv_buf_clear(&leg->added);
     enum gv_err err = gv_buf_append(&leg->added, leg->body);
-    if (err == GV_OK &&
-        gv_splice_blank(leg->added.data + leg->added.start, leg->added.len, is_salt, NULL)) {
+    if (err == GV_OK && gv_splice_blank_named(&leg->added, "cache_salt")) {
         leg->body = gv_buf_slice(&leg->added);
     }
     return err;
