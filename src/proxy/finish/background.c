@@ -13,6 +13,7 @@
 #include "proxy/send/abort.h"
 #include "proxy/send/provider_head.h"
 #include <stdio.h>
+#include <stdlib.h>
 
 /* The pause between two polls is a tenth of the response's age, and at most PAUSE_MAX_MS. This
  * keeps polls rare, and the running time of a cancelled response is still known to within a
@@ -217,11 +218,6 @@ bool gv_backgrounds_delay_stop(const struct gv_proxy *proxy)
     return proxy->background_count > 0 && (proxy->shared->config->enable_mesh || !can_save(proxy));
 }
 
-static int append_text(const char *text, size_t len, void *out)
-{
-    return gv_buf_append(out, gv_slice_of(text, len)) == GV_OK ? 0 : -1;
-}
-
 static bool save(struct gv_proxy *proxy)
 {
     json_t *bills = json_array();
@@ -232,13 +228,10 @@ static bool save(struct gv_proxy *proxy)
         has_all = json_array_append_new(bills, one) == 0 && has_all;
     }
     json_t *json = json_pack("{s:i, s:o}", "version", SAVED_VERSION, "bills", bills);
-    struct gv_buf text;
-    gv_buf_init(&text, GV_MEM_GENERAL, SIZE_MAX / 2);
-    bool is_saved =
-        has_all && json != NULL &&
-        json_dump_callback(json, append_text, &text, JSON_COMPACT) == 0 &&
-        proxy->shared->events->save_bills(proxy->shared->config->state_dir, gv_buf_slice(&text));
-    gv_buf_deinit(&text);
+    char *text = has_all && json != NULL ? json_dumps(json, JSON_COMPACT) : NULL;
+    bool is_saved = text != NULL && proxy->shared->events->save_bills(
+                                        proxy->shared->config->state_dir, gv_slice_text(text));
+    free(text);
     json_decref(json);
     return is_saved;
 }
