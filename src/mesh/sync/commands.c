@@ -56,8 +56,8 @@ struct worker_command {
     struct command head;
     enum gv_worker_action action; /* of ACTION */
     struct gv_now accepted;       /* of ACTION: when it was posted */
-    struct gv_worker
-        worker; /* whole for PUT and LIST; else only the URL, or the key and who gets it */
+    /* Whole for PUT and LIST; else only the URL, or the key and who gets it. */
+    struct gv_worker worker;
     const char *models[]; /* the names of its models, followed by their texts */
 };
 

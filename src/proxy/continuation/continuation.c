@@ -473,9 +473,7 @@ GV_METRIC(
         "the node does not rewrite), `stored` (a response that its engine stores), `no_worker`, "
         "`unsupported` (the model's kind of engine cannot resume it), "
         "`refused` (the next worker failed or differed), `repeated` (three workers died on it, or "
-        "it "
-        "stalled two or used up its attempts), `size` "
-        "(--stream-continuation-max-size), "
+        "it stalled two or used up its attempts), `size` (--stream-continuation-max-size), "
         "`memory` (the node's memory for failover), `shutdown` (of the node), `provider`, `late` "
         "(--request-timeout-secs) or `off`. See [failover.md](../features/failover.md).");
 
