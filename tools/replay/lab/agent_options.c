@@ -7,8 +7,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define LIST_BYTES 512
-#define WEIGHT_MAX 1000
+#define LIST_BYTES  512
+#define WEIGHT_MAX  1000
+#define BEGIN_MAX_S 1000000
+#define SET_LIMIT_S 86400 /* for a fixed set of sessions, unless --seconds is given */
 
 void agent_flags_choose_load(struct agent_flags *flags, struct lab_options *options)
 {
@@ -40,6 +42,19 @@ static bool take_number(const char **text, const char *mark, uint32_t max, uint3
     return *digits >= '0' && *digits <= '9' && value <= max;
 }
 
+/* Read ":CLASS" if the text goes on with that. An unknown name stays in the text. */
+static void take_class(const char **text, struct lab_tenant *tenant)
+{
+    for (enum gv_priority priority = 0; priority < GV_PRIORITY_COUNT; priority++) {
+        const char *name = gv_priority_name(priority);
+        if (**text == ':' && strncmp(*text + 1, name, strlen(name)) == 0) {
+            tenant->class_offset = (int32_t)priority - GV_PRIORITY_DEFAULT;
+            *text += 1 + strlen(name);
+            return;
+        }
+    }
+}
+
 bool lab_tenant_parse(const char *text, struct lab_tenant *tenant)
 {
     uint32_t first = LAB_NONE;
@@ -53,6 +68,8 @@ bool lab_tenant_parse(const char *text, struct lab_tenant *tenant)
         tenant->first_router = first;
         tenant->router_count = last - first + 1;
     }
+    take_class(&text, tenant);
+    good = good && take_number(&text, "+", BEGIN_MAX_S, &tenant->begins_at_s);
     return good && *text == '\0' && tenant->weight > 0 && tenant->users > 0;
 }
 
@@ -64,7 +81,8 @@ static void read_tenants(const char *list, struct lab_agents *agents)
     for (char *at = strtok_r(text, ",", &rest); at != NULL; at = strtok_r(NULL, ",", &rest)) {
         if (agents->tenant_count == LAB_TENANTS_MAX ||
             !lab_tenant_parse(at, &agents->tenants[agents->tenant_count++])) {
-            flags_refuse("--tenants takes up to %d of WEIGHT[xPART][@FIRST[-LAST]]; not: %s",
+            flags_refuse("--tenants takes up to %d of "
+                         "WEIGHT[xPART][@FIRST[-LAST]][:CLASS][+SECONDS]; not: %s",
                          LAB_TENANTS_MAX, list);
         }
     }
@@ -99,6 +117,40 @@ static void apply_resize(struct lab_options *options)
     }
 }
 
+/* A fixed set is measured whole, and a tenant that comes later from its first second. */
+static void apply_times(const struct agent_flags *flags, struct lab_options *options)
+{
+    struct lab_agents *agents = &options->agents;
+    if (options->end_s < flags->usual_end_s) {
+        agents->ramp_s *= options->end_s / flags->usual_end_s;
+        agents->warm_up_s *= options->end_s / flags->usual_end_s;
+    }
+    uint32_t latest_s = 0;
+    for (uint32_t i = 0; i < agents->tenant_count; i++) {
+        latest_s =
+            agents->tenants[i].begins_at_s > latest_s ? agents->tenants[i].begins_at_s : latest_s;
+    }
+    agents->warm_up_s = latest_s > 0 ? latest_s : agents->warm_up_s;
+    if (agents->sessions > 0) {
+        agents->warm_up_s = 0;
+        options->end_s = flags->has_end ? options->end_s : SET_LIMIT_S;
+    }
+    if (latest_s >= options->end_s) {
+        flags_refuse("a tenant must begin before --seconds, which is %g", options->end_s);
+    }
+    if (latest_s > 0 && agents->visitors_per_s > 0) {
+        flags_refuse("a tenant that begins later takes no --visitors");
+    }
+    if (agents->sessions > 0 && (agents->visitors_per_s > 0 || flags->warm_up_s > 0)) {
+        flags_refuse("--sessions takes no --visitors and no --warm-up-s");
+    }
+    agents->warm_up_s = flags->has_warm_up ? flags->warm_up_s : agents->warm_up_s;
+    if (agents->warm_up_s >= options->end_s) {
+        flags_refuse("--warm-up-s must be below --seconds, which is %g", options->end_s);
+    }
+    agents->ramp_s = flags->has_ramp ? flags->ramp_s : agents->ramp_s;
+}
+
 void agent_flags_apply(const struct agent_flags *flags, struct lab_options *options)
 {
     struct lab_agents *agents = &options->agents;
@@ -111,15 +163,7 @@ void agent_flags_apply(const struct agent_flags *flags, struct lab_options *opti
     if (flags->tenants != NULL) {
         read_tenants(flags->tenants, agents);
     }
-    if (options->end_s < flags->usual_end_s) {
-        agents->ramp_s *= options->end_s / flags->usual_end_s;
-        agents->warm_up_s *= options->end_s / flags->usual_end_s;
-    }
-    agents->warm_up_s = flags->has_warm_up ? flags->warm_up_s : agents->warm_up_s;
-    if (agents->warm_up_s >= options->end_s) {
-        flags_refuse("--warm-up-s must be below --seconds, which is %g", options->end_s);
-    }
-    agents->ramp_s = flags->has_ramp ? flags->ramp_s : agents->ramp_s;
+    apply_times(flags, options);
     apply_resize(options);
     if (agents->source.library != NULL && shape->shared_tokens > 0) {
         flags_refuse("the sessions of a trace have no --shared-tokens");

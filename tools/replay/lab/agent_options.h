@@ -17,7 +17,7 @@ struct agent_flags {
     const char *first_tokens, *growth_tokens, *answer_tokens, *pause_s, *turns;
     enum session_half half;
     double warm_up_s, ramp_s;
-    bool has_warm_up, has_ramp;
+    bool has_warm_up, has_ramp, has_end;
     double usual_end_s;             /* of the load */
     struct session_library library; /* owned; for sessions_free() */
 };
@@ -35,7 +35,7 @@ void agent_flags_set_users(const struct agent_flags *flags, struct lab_options *
 int agent_flags_run(const struct agent_flags *flags, struct lab_options *options,
                     struct lab_result results[LAB_CONTENDERS_MAX]);
 
-/** "3x2@0-1": weight, part of the users, routers. False: not valid. */
+/** "3x2@0-1:bulk+600": weight, part of the users, routers, class, beginning. False: not valid. */
 bool lab_tenant_parse(const char *text, struct lab_tenant *tenant);
 
 #endif

@@ -3,7 +3,7 @@
  * clients.h, and struct lab_agents for the three kinds: users, visitors and chats.
  *
  * Each client draws from a generator of its own, so all contenders meet the same sessions however
- * fast they serve them.
+ * fast they serve them. In a fixed set, each session has a generator of its own instead.
  */
 #include "clients.h"
 #include "vinesim/world/queue.h"
@@ -21,10 +21,14 @@ enum client_kind {
 struct client {
     struct corpus_prompt *prompts; /* owned: of its session */
     size_t count, next;
-    uint32_t open_count; /* requests */
-    uint64_t sent_at_us; /* of the latest */
-    bool has_failed;     /* its session, of which overlapping turns may still be open */
-    bool is_queued;      /* its next turn has a time */
+    uint32_t open_count;    /* requests */
+    uint64_t sent_at_us;    /* of the latest */
+    bool has_failed;        /* its session, of which overlapping turns may still be open */
+    bool has_begun;         /* a turn of its session was served before any failed */
+    size_t whole_count;     /* of its session's turns; a failure lowers `count` */
+    uint64_t started_at_us; /* when it first sent the session's first request; LAB_NEVER */
+    bool is_starting;       /* its next request is the first of its session */
+    bool is_queued;         /* its next turn has a time */
     struct gv_prng prng;
     struct gv_prng traits; /* of its session; apart, so that they change none of its sizes */
     uint32_t adapter;
@@ -46,6 +50,8 @@ struct agents {
     struct session_list drawn;
     struct gv_prng prngs[CLIENT_KIND_COUNT]; /* of the arrivals */
     uint64_t session_count;
+    uint64_t set_seed;              /* of the fixed set */
+    uint32_t taken_count;           /* sessions of that set */
     uint32_t open_count;            /* requests */
     struct corpus_prompt *repeated; /* owned: by system prompt and question; NULL: none repeat */
 };
@@ -130,12 +136,30 @@ static void repeat_prompt(struct agents *agents, struct client *client,
     client->prompts[0].output_tokens = own.output_tokens;
 }
 
+/* Draw session `number` of the fixed set, and leave `prng` to its other properties. */
+static void draw_of_set(struct agents *agents, uint32_t number, struct gv_prng *prng)
+{
+    gv_prng_init(prng, agents->set_seed + number + 1);
+    sessions_draw_nth(&agents->load->source, agents->set_seed, number, prng, &agents->drawn);
+}
+
+static bool is_set_taken(const struct agents *agents)
+{
+    return agents->load->sessions > 0 && agents->taken_count == agents->load->sessions;
+}
+
 static void begin_session(struct agents *agents, struct client *client, bool is_under_way)
 {
     const struct session_source *source = &agents->load->source;
     size_t first = 0;
+    bool is_of_set = agents->load->sessions > 0 && client->kind == CLIENT_USER;
+    if (is_of_set) {
+        draw_of_set(agents, agents->taken_count++, &client->prng);
+    }
     draw_traits(agents->load, client);
-    if (client->kind == CLIENT_CHAT) {
+    if (is_of_set) {
+        /* Its traits follow from the session, whichever user has taken it. */
+    } else if (client->kind == CLIENT_CHAT) {
         draw_chat(agents);
     } else if (is_under_way) {
         first = draw_under_way(agents, client);
@@ -159,9 +183,11 @@ static void begin_session(struct agents *agents, struct client *client, bool is_
     } else {
         corpus_add_session(agents->corpus, &session, client->prompts);
     }
-    client->count = session.count;
+    client->count = client->whole_count = session.count;
     client->next = first;
-    client->has_failed = false;
+    client->has_failed = client->has_begun = false;
+    client->is_starting = true;
+    client->started_at_us = LAB_NEVER;
 }
 
 static void queue_turn(struct agents *agents, uint32_t client, uint64_t at_us)
@@ -247,15 +273,19 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
     GV_ASSERT(queue_pop(&agents->turns, LAB_NEVER, &due_us, &event));
     struct client *client = &agents->list[event.node];
     bool is_stray = client->next > 0 && gv_prng_unit(&client->traits) < agents->load->stray_misses;
+    client->started_at_us = lab_earlier(client->started_at_us, now_us);
     const struct lab_turn turn = {.prompt = &client->prompts[client->next++],
                                   .client = event.node,
                                   .tenant = client->tenant,
                                   .adapter = client->adapter,
+                                  .waited_us =
+                                      client->is_starting ? now_us - client->started_at_us : 0,
+                                  .is_start = client->is_starting,
                                   .is_chat = client->kind == CLIENT_CHAT,
                                   .is_unstreamed = client->is_unstreamed,
                                   .is_stray = is_stray};
     bool has_arrived = client->is_first && client->kind != CLIENT_USER;
-    client->is_first = false;
+    client->is_first = client->is_starting = false;
     client->is_queued = false;
     client->sent_at_us = now_us;
     client->open_count += 1;
@@ -274,7 +304,16 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
 static void go_on(struct agents *agents, const struct lab_turn *turn, uint64_t now_us)
 {
     struct client *client = &agents->list[turn->client];
-    if (client->next == client->count && client->kind != CLIENT_USER) {
+    bool is_of_set = agents->load->sessions > 0 && client->kind == CLIENT_USER;
+    if (is_of_set && client->has_failed && !client->has_begun) {
+        /* A router that refuses a start must not be rid of the session's work. */
+        client->count = client->whole_count;
+        client->next = 0;
+        client->has_failed = false;
+        client->is_starting = true;
+    }
+    agents->clients.unended_sessions -= is_of_set && client->next == client->count;
+    if (client->next == client->count && (client->kind != CLIENT_USER || is_set_taken(agents))) {
         agents->clients.session_count -= client->kind != CLIENT_CHAT;
         client->next_free = agents->free_client;
         agents->free_client = turn->client;
@@ -291,13 +330,19 @@ static void go_on(struct agents *agents, const struct lab_turn *turn, uint64_t n
     queue_turn(agents, turn->client, now_us + pause_us + LAB_PAUSE_MIN_US);
 }
 
-static bool on_answer(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us)
+static enum lab_failure on_answer(struct lab_clients *clients, const struct lab_turn *turn,
+                                  uint64_t now_us)
 {
     struct agents *agents = (struct agents *)clients;
     struct client *client = &agents->list[turn->client];
     bool fails = turn->is_given_up && !client->has_failed;
     client->open_count -= 1;
+    enum lab_failure failure = client->has_begun ? LAB_FAILED_BEGUN : LAB_FAILED_START;
     agents->open_count -= 1;
+    client->has_begun |= !turn->is_given_up && !client->has_failed;
+    if (agents->load->sessions > 0 && client->kind == CLIENT_USER) {
+        clients->unserved_turns -= !turn->is_given_up && !client->has_failed;
+    }
     if (fails) {
         client->has_failed = true;
         client->count = client->next + client->is_queued;
@@ -305,7 +350,7 @@ static bool on_answer(struct lab_clients *clients, const struct lab_turn *turn, 
     if (client->open_count == 0 && !client->is_queued) {
         go_on(agents, turn, now_us);
     }
-    return fails;
+    return fails ? failure : LAB_NO_FAILURE;
 }
 
 static void free_clients(struct lab_clients *clients)
@@ -325,13 +370,25 @@ static void free_clients(struct lab_clients *clients)
 static void add_users(struct agents *agents)
 {
     const struct lab_agents *load = agents->load;
-    for (uint32_t i = 0; i < load->users; i++) {
+    for (uint32_t i = 0; i < load->users && !is_set_taken(agents); i++) {
         uint32_t number = add_client(agents, CLIENT_USER, (i + 0.5) / load->users);
         struct client *client = &agents->list[number];
         client->kind = load->visitors_per_s > 0 ? CLIENT_VISITOR : CLIENT_USER;
         client->is_first = false;
         begin_session(agents, client, load->begins_under_way);
-        queue_turn(agents, number, (uint64_t)(gv_prng_unit(&client->prng) * load->ramp_s * 1e6));
+        uint32_t from_s = load->tenants[client->tenant].begins_at_s;
+        double at_s = from_s + gv_prng_unit(&client->prng) * (from_s > 0 ? 1 : load->ramp_s);
+        queue_turn(agents, number, (uint64_t)(at_s * 1e6));
+    }
+}
+
+static void count_set(struct agents *agents)
+{
+    agents->clients.unended_sessions = agents->load->sessions;
+    for (uint32_t i = 0; i < agents->load->sessions; i++) {
+        struct gv_prng prng;
+        draw_of_set(agents, i, &prng);
+        agents->clients.unserved_turns += agents->drawn.count;
     }
 }
 
@@ -341,10 +398,12 @@ struct lab_clients *lab_agents_new(const struct lab_options *options, struct cor
     if (agents == NULL) {
         return NULL;
     }
-    *agents = (struct agents){.clients = {due, take, on_answer, free_clients, 0},
-                              .load = &options->agents,
-                              .corpus = corpus,
-                              .free_client = LAB_NONE};
+    *agents = (struct agents){
+        .clients = {.due = due, .take = take, .on_answer = on_answer, .free_clients = free_clients},
+        .set_seed = options->trace.seed * (LAB_USERS_MAX + 1),
+        .load = &options->agents,
+        .corpus = corpus,
+        .free_client = LAB_NONE};
     for (uint64_t kind = 0; kind < CLIENT_KIND_COUNT; kind++) {
         gv_prng_init(&agents->prngs[kind], options->trace.seed + ((kind + 1) << 56));
     }
@@ -354,6 +413,7 @@ struct lab_clients *lab_agents_new(const struct lab_options *options, struct cor
         agents->repeated = gv_mem_new(GV_MEM_GENERAL, count * sizeof *agents->repeated);
         GV_ASSERT(agents->repeated != NULL);
     }
+    count_set(agents);
     add_users(agents);
     add_arrival(agents, CLIENT_VISITOR, 0);
     add_arrival(agents, CLIENT_CHAT, 0);

@@ -15,6 +15,7 @@ static void describe_hardships(const struct lab_options *options, const char *in
         {"--host-tokens", (double)options->host_tokens, 0},
         {"--block-tokens", options->profile.block_tokens, 0},
         {"--visitors", agents->visitors_per_s, 0},
+        {"--sessions", agents->sessions, 0},
         {"--concurrency", agents->concurrency, 0},
         {"--questions", agents->questions, 0},
         {"--resize-to", options->fleet.resize_to, 0},

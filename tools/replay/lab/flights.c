@@ -33,9 +33,7 @@ static struct flight *new_flight(struct lab *lab)
 static void end_flight(struct lab *lab, struct flight *flight)
 {
     tally_leave(lab, flight);
-    if (lab->clients->on_answer(lab->clients, &flight->turn, lab->now_us)) {
-        tally_failed_session(lab);
-    }
+    tally_failure(lab, lab->clients->on_answer(lab->clients, &flight->turn, lab->now_us));
     flight->in_use = false;
     flight->client_at_us = LAB_NEVER;
     flight->next_free = lab->free_flight;

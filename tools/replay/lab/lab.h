@@ -80,6 +80,8 @@ struct lab_tenant {
     uint32_t weight;
     uint32_t users;                      /* its part of all clients, relative to the others' */
     uint32_t first_router, router_count; /* where its requests arrive; a count of 0: anywhere */
+    int32_t class_offset;                /* its priority class minus GV_PRIORITY_DEFAULT */
+    uint32_t begins_at_s;                /* all its users begin in this second; 0: on the ramp */
 };
 
 /* When the next turn of a session is sent. */
@@ -96,6 +98,7 @@ struct lab_agents {
     const char *name; /* NULL: the load is a trace */
     struct session_source source;
     uint32_t users;
+    uint32_t sessions;     /* of a fixed set, which the users share; 0: they never stop */
     double visitors_per_s; /* 0: a closed loop */
     double wave_s;         /* visitors rise from LAB_WAVE_LOW of that rate and fall; 0: steady */
     double ramp_s;         /* users begin within this time */
@@ -264,19 +267,23 @@ struct lab_bucket {
 };
 
 struct lab_served {
-    uint64_t turns;
+    uint64_t turns, prompt_tokens, cached_tokens; /* without chats */
     uint64_t
         tokens; /* computed ones of prompts, and those of answers times GV_QUEUE_OUTPUT_WEIGHT */
 };
 
 /* What a load of agents is judged by. */
 struct lab_turns {
-    double counted_s;             /* the time after the warm-up */
-    double sum_us;                /* that turns have spent in it, whether they ended or not */
-    uint64_t output_tokens;       /* of finished turns */
-    uint64_t timeouts;            /* tries that clients gave up */
-    uint64_t failed_sessions;     /* whose client gave up the last try of a turn */
-    uint64_t unfinished;          /* requests at the end */
+    double counted_s;               /* the time after the warm-up */
+    double sum_us;                  /* that turns have spent in it, whether they ended or not */
+    uint64_t output_tokens;         /* of finished turns */
+    uint64_t timeouts;              /* tries that clients gave up */
+    uint64_t failed_sessions;       /* whose client gave up the last try of a turn */
+    uint64_t failed_begun_sessions; /* those of them that had been served before */
+    uint64_t unserved_turns;        /* of a fixed set; 0: it is finished */
+    uint32_t unended_sessions;      /* of that set, at the time limit */
+    uint64_t longest_start_us, longest_stall_us; /* of sessions' first requests, and of others */
+    uint64_t unfinished;                         /* requests at the end */
     uint64_t longest_wait_us;     /* for a first token, also of those that never got one */
     uint64_t held[GV_HOLD_COUNT]; /* requests that waited in a router, by their first reason */
     uint64_t met, missed;         /* requests, by their TTFT target */

@@ -70,7 +70,7 @@ static const struct flag flags[] = {
      .min = 1},
     {"--skip N", "but for the first N: what was not looked at before", .u64 = &given.skip_count},
     {"--seconds N", "published, shared, agents: clients send so long (60)", .real = &given.end_s,
-     .min = 1e-3, .max = 1e6},
+     .min = 1e-3, .max = 1e6, .on = &agent_flags.has_end},
     {"--clients N", "shared: for each engine (14)", .u32 = &given.clients, .min = 1, .max = 10000},
     {"--rate R",
      "R requests per second instead of the trace's times (made up: 20); published: sessions per "
@@ -96,6 +96,9 @@ static const struct flag flags[] = {
      .u32 = &agent_flags.half, FLAG_NAMES("all", "tune", "test")},
     {"--users N,...", "a run for each number", .text = &agent_flags.users},
     {"--fill X,...", "or as many as fill X times the KV memory (1)", .text = &agent_flags.fill},
+    {"--sessions N",
+     "the users share a fixed set of whole sessions, and the run ends with the last",
+     .u32 = &given.agents.sessions, .min = 1, .max = LAB_USERS_MAX},
     {"--visitors R", "an open loop: users leave after a session, and R new ones come each second",
      .real = &given.agents.visitors_per_s, .max = 1e5},
     {"--warm-up-s N", "the part of --seconds that is not measured", .real = &agent_flags.warm_up_s,
@@ -151,8 +154,9 @@ static const struct flag flags[] = {
     {"--chat-tokens N", "of their prompts", .u32 = &given.agents.chat_tokens, .min = 1, .max = 4e6},
     {"--interactive", "chats have that priority class", .on = &given.agents.chats_are_interactive},
     {"--tenants T,...",
-     "WEIGHT[xPART][@FIRST[-LAST]]: a tenant with PART of the users (1), at these routers from 0 "
-     "on (all)",
+     "WEIGHT[xPART][@FIRST[-LAST]][:CLASS][+SECONDS]: a tenant with PART of the users (1), at "
+     "these "
+     "routers from 0 on (all), in this priority class (default), whose users all begin then",
      .text = &agent_flags.tenants},
     {"--wave-s N", "visitors and chats rise from a tenth of their rate and fall again in this time",
      .real = &given.agents.wave_s, .min = 1, .max = 1e6},

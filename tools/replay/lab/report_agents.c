@@ -32,6 +32,15 @@ static double attainment(const struct lab_turns *turns)
     return (double)turns->met / (double)(turns->met + turns->missed);
 }
 
+/* How a fixed set of sessions has ended. */
+static const char *outcome_of(const struct lab_turns *turns)
+{
+    if (turns->unended_sessions > 0) {
+        return "cut";
+    }
+    return turns->unserved_turns > 0 ? "failed" : "finished";
+}
+
 static void print_head(const struct lab_options *options)
 {
     const struct lab_agents *agents = &options->agents;
@@ -112,6 +121,9 @@ static void print_details(const struct lab_options *options, const struct lab_re
                      (unsigned long long)result->turns.timeouts,
                      (unsigned long long)result->turns.failed_sessions);
     }
+    if (options->agents.sessions > 0) {
+        (void)printf("; set: %s after %.0f s", outcome_of(&result->turns), result->span_s);
+    }
     if (result->emptied > 0) {
         (void)printf("; %llu times a cache seemed emptied", (unsigned long long)result->emptied);
     }
@@ -135,6 +147,30 @@ static void print_row(const struct lab_options *options, const struct lab_result
     (void)printf("\n");
 }
 
+static json_t *tenant_json(const struct lab_result *result, uint32_t tenant)
+{
+    const struct lab_served *served = &result->turns.tenants[tenant];
+    return json_pack("{s:f,s:I,s:f,s:f}", "token_share", lab_tenant_share(result, tenant), "turns",
+                     (json_int_t)served->turns, "turns_per_minute",
+                     (double)served->turns * 60 / result->turns.counted_s, "hit_rate",
+                     (double)served->cached_tokens / fmax(1, (double)served->prompt_tokens));
+}
+
+static void add_sessions(const struct lab_options *options, const struct lab_result *result,
+                         json_t *json)
+{
+    const struct lab_turns *turns = &result->turns;
+    json_object_update_new(
+        json, json_pack("{s:f,s:f,s:I}", "longest_stall_s", (double)turns->longest_stall_us / 1e6,
+                        "longest_start_s", (double)turns->longest_start_us / 1e6,
+                        "failed_begun_sessions", (json_int_t)turns->failed_begun_sessions));
+    if (options->agents.sessions > 0) {
+        json_object_update_new(json, json_pack("{s:f,s:s,s:I}", "finish_s", result->span_s,
+                                               "outcome", outcome_of(turns), "unserved_turns",
+                                               (json_int_t)turns->unserved_turns));
+    }
+}
+
 static void add_lists(const struct lab_options *options, const struct lab_result *result,
                       json_t *json)
 {
@@ -150,9 +186,7 @@ static void add_lists(const struct lab_options *options, const struct lab_result
         }
     }
     for (uint32_t i = 0; i < options->agents.tenant_count; i++) {
-        json_array_append_new(tenants,
-                              json_pack("{s:f,s:I}", "token_share", lab_tenant_share(result, i),
-                                        "turns", (json_int_t)result->turns.tenants[i].turns));
+        json_array_append_new(tenants, tenant_json(result, i));
     }
     json_object_set_new(json, "engine_shares", engines);
     json_object_set_new(json, "held_by_reason", held);
@@ -231,6 +265,7 @@ static void print_json(const struct lab_options *options, const struct lab_resul
     if (options->fleet.resize_to > options->engines) {
         json_object_set_new(json, "early_added_share", json_real(result->moves.early_share));
     }
+    add_sessions(options, result, json);
     add_lists(options, result, json);
     const struct figures figures = figures_of(result);
     json_object_update_new(json, figures_json(&figures));

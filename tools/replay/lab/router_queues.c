@@ -78,6 +78,8 @@ static struct gv_sender sender_of(const struct lab_agents *agents, const struct 
         const char name = (char)('a' + query->tenant);
         sender.tenant = gv_queues_tenant(gv_slice_of(&name, 1));
         sender.weight = agents->tenants[query->tenant].weight;
+        int32_t offset = is_interactive ? 0 : agents->tenants[query->tenant].class_offset;
+        sender.priority = (enum gv_priority)((int32_t)sender.priority + offset);
     }
     return sender;
 }

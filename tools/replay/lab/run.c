@@ -190,7 +190,9 @@ static bool step(struct lab *lab)
     uint64_t at_us = lab_earlier(lab_earlier(engine_at_us, client_at_us), fault_at_us);
     uint64_t retry_at_us = flights_client_due(lab);
     at_us = lab_earlier(at_us, retry_at_us);
-    if (at_us == LAB_NEVER && lab->held_count == 0) {
+    bool is_set_over = lab->corpus->grows && lab->options->agents.sessions > 0 &&
+                       lab->clients->unended_sessions == 0;
+    if (is_set_over || (at_us == LAB_NEVER && lab->held_count == 0)) {
         return false;
     }
     at_us = lab_earlier(lab_earlier(at_us, lab->poll_at_us), lab->stops_at_us);

@@ -128,7 +128,7 @@ void tally_overflow(struct lab *lab, const struct flight *flight,
 void tally_transfer(struct lab *lab, const struct flight *flight, uint64_t tokens);
 void tally_demand(struct lab *lab);
 void tally_timeout(struct lab *lab);
-void tally_failed_session(struct lab *lab);
+void tally_failure(struct lab *lab, enum lab_failure failure);
 /** A request leaves the run: answered, failed or unfinished. */
 void tally_leave(struct lab *lab, const struct flight *flight);
 /** Compute the result. */

@@ -114,6 +114,35 @@ void sessions_draw(const struct session_source *source, struct gv_prng *prng,
     }
 }
 
+/* The element at `place` of a Fisher-Yates shuffle of the numbers below `count`. */
+static size_t shuffled(size_t count, uint64_t seed, size_t place)
+{
+    size_t *order = gv_mem_new(GV_MEM_GENERAL, count * sizeof *order);
+    GV_ASSERT(order != NULL);
+    struct gv_prng prng;
+    gv_prng_init(&prng, seed);
+    for (size_t i = 0; i < count; i++) {
+        size_t other = gv_prng_below(&prng, i + 1);
+        order[i] = order[other];
+        order[other] = i;
+    }
+    size_t element = order[place];
+    gv_mem_free(GV_MEM_GENERAL, order);
+    return element;
+}
+
+void sessions_draw_nth(const struct session_source *source, uint64_t seed, uint32_t number,
+                       struct gv_prng *prng, struct session_list *list)
+{
+    if (source->library == NULL) {
+        sessions_draw(source, prng, list);
+        return;
+    }
+    size_t count = source->library->count;
+    list->count = 0;
+    copy_from_library(source, shuffled(count, seed, number % count), list);
+}
+
 struct session_means sessions_measure(const struct session_source *source)
 {
     struct session_means sums = {.turns = 0};

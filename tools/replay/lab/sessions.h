@@ -76,6 +76,11 @@ void sessions_free(struct session_library *library);
 void sessions_draw(const struct session_source *source, struct gv_prng *prng,
                    struct session_list *list);
 
+/** The same for session `number` of a list. That of a library has all its sessions in an order that
+ * follows from `seed`, and then begins again; a shape draws from `prng`. */
+void sessions_draw_nth(const struct session_source *source, uint64_t seed, uint32_t number,
+                       struct gv_prng *prng, struct session_list *list);
+
 struct session_means sessions_measure(const struct session_source *source);
 
 /** "300", "8000-12000", "5~1.5" or "1-9~0.5": low, high and sigma. False: it is none of these. */

@@ -44,10 +44,19 @@ static struct lab_bucket *bucket_at(struct lab *lab, uint64_t at_us)
     return &lab->result->buckets[at < LAB_BUCKETS ? at : LAB_BUCKETS - 1];
 }
 
-static void add_wait(struct lab *lab, uint64_t wait_us)
+static void lengthen(uint64_t *longest_us, uint64_t wait_us)
+{
+    *longest_us = wait_us > *longest_us ? wait_us : *longest_us;
+}
+
+static void add_wait(struct lab *lab, const struct flight *flight, uint64_t wait_us)
 {
     struct lab_turns *turns = &lab->result->turns;
-    turns->longest_wait_us = wait_us > turns->longest_wait_us ? wait_us : turns->longest_wait_us;
+    lengthen(&turns->longest_wait_us, wait_us);
+    if (!flight->turn.is_chat) {
+        lengthen(flight->turn.is_start ? &turns->longest_start_us : &turns->longest_stall_us,
+                 flight->turn.waited_us + wait_us);
+    }
 }
 
 static void add_ttft(struct lab *lab, const struct flight *flight, uint64_t ttft_us)
@@ -88,13 +97,16 @@ void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at
     if (!counts(lab)) {
         return;
     }
-    add_wait(lab, wait_us);
+    add_wait(lab, flight, wait_us);
     add_attainment(lab, flight, wait_us, true);
-    result->turns.tenants[flight->turn.tenant].tokens += tokens - cached_tokens;
+    struct lab_served *served = &result->turns.tenants[flight->turn.tenant];
+    served->tokens += tokens - cached_tokens;
     if (flight->turn.is_chat) {
         gv_hist_add(&result->turns.chat_first_us, wait_us);
         return;
     }
+    served->prompt_tokens += tokens;
+    served->cached_tokens += cached_tokens;
     result->prompt_tokens += tokens;
     result->cached_tokens += cached_tokens;
     const struct corpus_prompt *previous = flight->job.prompt->previous;
@@ -143,7 +155,7 @@ void tally_overflow(struct lab *lab, const struct flight *flight,
         result->longest_queue_us = queue_us;
     }
     if (counts(lab) && answer != NULL) {
-        add_wait(lab, queue_us + answer->first_us);
+        add_wait(lab, flight, queue_us + answer->first_us);
         result->turns += !flight->turn.is_chat;
         result->prompt_tokens += prompt->tokens;
         result->uncached_tokens += prompt->tokens - answer->cached_tokens;
@@ -195,9 +207,10 @@ void tally_timeout(struct lab *lab)
     lab->result->turns.timeouts += counts(lab);
 }
 
-void tally_failed_session(struct lab *lab)
+void tally_failure(struct lab *lab, enum lab_failure failure)
 {
-    lab->result->turns.failed_sessions += counts(lab);
+    lab->result->turns.failed_sessions += counts(lab) && failure != LAB_NO_FAILURE;
+    lab->result->turns.failed_begun_sessions += counts(lab) && failure == LAB_FAILED_BEGUN;
 }
 
 void tally_leave(struct lab *lab, const struct flight *flight)
@@ -209,7 +222,7 @@ void tally_leave(struct lab *lab, const struct flight *flight)
         add_ttft(lab, flight, lab->now_us - flight->arrived_us);
     }
     if (!flight->has_first && counts(lab)) {
-        add_wait(lab, lab->now_us - flight->arrived_us);
+        add_wait(lab, flight, lab->now_us - flight->arrived_us);
         add_attainment(lab, flight, lab->now_us - flight->arrived_us, false);
     }
 }
@@ -251,6 +264,8 @@ void tally_summarize(struct lab *lab)
     result->spread_load = lab_variation(area, count);
     result->span_s = (double)lab->now_us / 1e6;
     result->turns.counted_s = (double)counted_us(lab, 0) / 1e6;
+    result->turns.unended_sessions = lab->clients->unended_sessions;
+    result->turns.unserved_turns = lab->clients->unserved_turns;
     result->steady.seconds = result->turns.counted_s;
     result->steady.turns = result->last_us.count;
     result->fresh.seconds = fmin(result->span_s, LAB_FRESH_S);

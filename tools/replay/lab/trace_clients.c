@@ -51,7 +51,8 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
     return (struct lab_turn){.prompt = &own->corpus->prompts[turn.node], .client = turn.node};
 }
 
-static bool on_answer(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us)
+static enum lab_failure on_answer(struct lab_clients *clients, const struct lab_turn *turn,
+                                  uint64_t now_us)
 {
     struct trace_clients *own = (struct trace_clients *)clients;
     uint32_t next = turn->client + 1;
@@ -59,7 +60,7 @@ static bool on_answer(struct lab_clients *clients, const struct lab_turn *turn, 
         uint64_t at_us = now_us + own->corpus->prompts[next].at_us;
         *queue_push(&own->turns, at_us) = (struct world_event){.number = at_us, .node = next};
     }
-    return false;
+    return LAB_NO_FAILURE;
 }
 
 static void free_clients(struct lab_clients *clients)
@@ -75,9 +76,10 @@ struct lab_clients *lab_trace_clients_new(const struct corpus *corpus, uint64_t 
     if (own == NULL) {
         return NULL;
     }
-    *own = (struct trace_clients){.clients = {due, take, on_answer, free_clients, 0},
-                                  .corpus = corpus,
-                                  .closes_at_us = closes_at_us};
+    *own = (struct trace_clients){
+        .clients = {.due = due, .take = take, .on_answer = on_answer, .free_clients = free_clients},
+        .corpus = corpus,
+        .closes_at_us = closes_at_us};
     find_arrival(own);
     return &own->clients;
 }
