@@ -137,8 +137,8 @@ static void nobody_starves_beside_endless_sessions(void)
 
 static void tenants_at_different_routers_get_tokens_by_their_weights(void)
 {
-    static const struct lab_tenant pairs[][2] = {{{1, 1, 0, 1}, {3, 1, 1, 1}},
-                                                 {{1, 3, 0, 1}, {1, 1, 1, 1}}};
+    static const struct lab_tenant pairs[][2] = {{{1, 1, 0, 1, 0, 0}, {3, 1, 1, 1, 0, 0}},
+                                                 {{1, 3, 0, 1, 0, 0}, {1, 1, 1, 1, 0, 0}}};
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
         use_coding(2 * TWICE);
         memcpy(options.agents.tenants, pairs[i], sizeof pairs[i]);

@@ -138,12 +138,13 @@ static bool read_library(const char *text, struct session_library *library)
 #define SHORT_SESSION                                                                              \
     LINE("sub", 64, "[[50,1]]", 0) LINE("sub", 128, "[[50,2]]", 0) LINE("sub", 192, "[[50,3]]", 0)
 
-static void each_agent_of_a_trace_with_four_turns_is_a_session(void)
+static void a_session_of_a_trace_has_four_turns_and_lists_its_subagents_last(void)
 {
-    static const struct corpus_turn expected[] = {{0, 650, 0, 9, false},
-                                                  {2000000, 800, 640, 9, false},
-                                                  {60000000, 900, 256, 9, false},
-                                                  {0, 1000, 896, 9, false}};
+    static const struct corpus_turn expected[] = {
+        {0, 650, 0, 9, false, 0},          {2000000, 800, 640, 9, false, 0},
+        {60000000, 900, 256, 9, false, 0}, {0, 1000, 896, 9, false, 0},
+        {0, 64, 0, 9, false, 2},           {0, 128, 64, 9, false, 0},
+        {0, 192, 128, 9, false, 0}};
     struct session_library library;
     struct session_list list = {.turns = NULL};
     struct gv_prng prng;
@@ -158,8 +159,9 @@ static void each_agent_of_a_trace_with_four_turns_is_a_session(void)
     options.agents.source.shape.context_tokens = 1000;
     gv_prng_init(&prng, 1);
     sessions_draw(&options.agents.source, &prng, &list);
-    CU_ASSERT_EQUAL_FATAL(list.count, 4);
-    for (size_t i = 0; i < 4; i++) {
+    CU_ASSERT_EQUAL_FATAL(list.count, 7);
+    for (size_t i = 0; i < 7; i++) {
+        CU_ASSERT_EQUAL(list.turns[i].called_after, expected[i].called_after);
         CU_ASSERT_EQUAL(list.turns[i].pause_us, expected[i].pause_us);
         CU_ASSERT_EQUAL(list.turns[i].tokens, expected[i].tokens);
         CU_ASSERT_EQUAL(list.turns[i].kept_tokens, expected[i].kept_tokens);
@@ -177,13 +179,13 @@ static void each_agent_of_a_trace_with_four_turns_is_a_session(void)
 static void the_halves_of_a_trace_keep_subagents_with_their_session(void)
 {
     static const char text[] = SESSION("a", "", 100) TURN("b", "", 200) SESSION("c", "", 300)
-        SESSION("d", "", 400) SESSION("a", "sub", 101) SESSION("b", "sub", 201);
-    static const uint32_t expected[][3] = {[SESSIONS_TUNE] = {100, 300, 101},
-                                           [SESSIONS_TEST] = {400, 201}};
+        SESSION("d", "", 400) SESSION("a", "sub", 101) SESSION("d", "sub", 401);
+    static const uint32_t expected[][2] = {[SESSIONS_TUNE] = {100, 300}, [SESSIONS_TEST] = {400}};
     for (enum session_half half = SESSIONS_TUNE; half <= SESSIONS_TEST; half++) {
         struct session_library library;
         CU_ASSERT_TRUE_FATAL(read_half(text, half, &library));
-        CU_ASSERT_EQUAL_FATAL(library.count, half == SESSIONS_TUNE ? 3 : 2);
+        CU_ASSERT_EQUAL_FATAL(library.count, half == SESSIONS_TUNE ? 2 : 1);
+        CU_ASSERT_EQUAL(library.starts[1], 8);
         for (size_t i = 0; i < library.count; i++) {
             CU_ASSERT_EQUAL(library.all.turns[library.starts[i]].tokens, expected[half][i]);
         }
@@ -408,7 +410,7 @@ static void distributions_tenants_and_contenders_are_parsed(void)
 GV_SUITE("sim/lab_agents",
          GV_CASE(a_turn_shares_what_it_keeps_and_sessions_only_their_system_prompt),
          GV_CASE(drawn_sessions_have_the_means_of_their_shape_and_end_at_the_context),
-         GV_CASE(each_agent_of_a_trace_with_four_turns_is_a_session),
+         GV_CASE(a_session_of_a_trace_has_four_turns_and_lists_its_subagents_last),
          GV_CASE(the_halves_of_a_trace_keep_subagents_with_their_session),
          GV_CASE(the_time_of_a_turn_and_the_rate_obey_littles_law),
          GV_CASE(turns_that_never_end_count_in_the_mean_and_in_the_longest_wait),

@@ -44,7 +44,8 @@ static void finish_job(struct lab_engine *engine, uint64_t *now_us)
 
 static void an_engine_counts_a_prompt_once_when_it_admits_it(void)
 {
-    static const struct corpus_turn turns[] = {{0, 640, 0, 9, false}, {0, 1000, 640, 9, false}};
+    static const struct corpus_turn turns[] = {{0, 640, 0, 9, false, 0},
+                                               {0, 1000, 640, 9, false, 0}};
     struct corpus_prompt prompts[2];
     struct lab_job jobs[2] = {{.prompt = &prompts[0]}, {.prompt = &prompts[1]}};
     struct corpus corpus;
@@ -100,7 +101,7 @@ static void first_token_of(struct grapevine *grapevine, const struct corpus_prom
 
 static void a_router_sees_no_first_token_of_an_unstreamed_answer_and_a_key_for_each_adapter(void)
 {
-    static const struct corpus_turn turns[] = {{0, 640, 0, 9, true}, {0, 1000, 649, 9, true}};
+    static const struct corpus_turn turns[] = {{0, 640, 0, 9, true, 0}, {0, 1000, 649, 9, true, 0}};
     struct corpus_prompt prompts[2];
     struct corpus corpus;
     struct lab_engine engine;

@@ -77,7 +77,7 @@ static void repeated_questions_are_computed_once(void)
 
 static void a_router_sees_no_response_in_a_raw_prompt(void)
 {
-    static const struct corpus_turn turns[] = {{0, 640, 0, 9, true}, {0, 1000, 649, 9, true}};
+    static const struct corpus_turn turns[] = {{0, 640, 0, 9, true, 0}, {0, 1000, 649, 9, true, 0}};
     struct corpus_prompt prompts[2];
     struct corpus corpus;
     struct lab_engine engine;

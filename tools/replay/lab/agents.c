@@ -4,6 +4,9 @@
  *
  * Each client draws from a generator of its own, so all contenders meet the same sessions however
  * fast they serve them. In a fixed set, each session has a generator of its own instead.
+ *
+ * A subagent is a further client that plays some prompts of its parent's session. The parent goes
+ * on when all that it has called at one place have ended.
  */
 #include "clients.h"
 #include "vinesim/world/queue.h"
@@ -15,28 +18,38 @@ enum client_kind {
     CLIENT_USER = 0,
     CLIENT_VISITOR,
     CLIENT_CHAT,
+    CLIENT_SUBAGENT,
     CLIENT_KIND_COUNT
 };
 
-struct client {
-    struct corpus_prompt *prompts; /* owned: of its session */
-    size_t count, next;
-    uint32_t open_count;    /* requests */
-    uint64_t sent_at_us;    /* of the latest */
-    bool has_failed;        /* its session, of which overlapping turns may still be open */
-    bool has_begun;         /* a turn of its session was served before any failed */
-    size_t whole_count;     /* of its session's turns; a failure lowers `count` */
-    uint64_t started_at_us; /* when it first sent the session's first request; LAB_NEVER */
-    bool is_starting;       /* its next request is the first of its session */
-    bool is_queued;         /* its next turn has a time */
-    struct gv_prng prng;
-    struct gv_prng traits; /* of its session; apart, so that they change none of its sizes */
+/* A session that is being played. */
+struct play {
+    struct corpus_prompt *prompts; /* owned: the parent's, and then those of its subagents */
+    size_t count;
+    size_t uncalled;        /* the first prompt of the next subagent; `count`: there is none */
+    uint32_t called_count;  /* subagents that have not ended */
+    uint64_t started_at_us; /* when its first request was first sent; LAB_NEVER */
     uint32_t adapter;
     bool is_unstreamed;
+    bool is_of_set;
+    bool is_starting; /* its next request is its first */
+    bool has_begun;   /* a turn was served before any failed */
+    bool has_failed;  /* other turns may still be open or queued */
+};
+
+struct client {
+    struct play play;    /* a subagent uses its parent's instead */
+    uint32_t parent;     /* of a subagent; otherwise the client itself */
+    size_t next, end;    /* of its own turns, among the session's prompts */
+    uint32_t open_count; /* requests */
+    uint64_t sent_at_us; /* of the latest */
+    bool is_queued;      /* its next turn has a time */
+    struct gv_prng prng;
+    struct gv_prng traits; /* of its session; apart, so that they change none of its sizes */
     enum client_kind kind;
     uint32_t tenant;
     uint32_t next_free;
-    bool is_first; /* it has not sent anything yet */
+    bool is_first; /* it is an arrival that has not sent anything yet */
 };
 
 struct agents {
@@ -82,7 +95,7 @@ static size_t draw_under_way(struct agents *agents, struct client *client)
         chosen = gv_prng_below(&client->prng, sum) < agents->drawn.count ? before : chosen;
     }
     sessions_draw(&agents->load->source, &chosen, &agents->drawn);
-    return gv_prng_below(&client->prng, agents->drawn.count);
+    return gv_prng_below(&client->prng, sessions_parent_count(&agents->drawn));
 }
 
 static uint32_t draw_adapter(const struct lab_agents *load, struct gv_prng *prng)
@@ -98,14 +111,14 @@ static void draw_traits(const struct lab_agents *load, struct client *client)
 {
     struct gv_prng copy = client->prng;
     gv_prng_init(&client->traits, gv_prng_next(&copy));
-    client->is_unstreamed = gv_prng_unit(&client->traits) < load->unstreamed;
-    client->adapter = draw_adapter(load, &client->traits);
+    client->play.is_unstreamed = gv_prng_unit(&client->traits) < load->unstreamed;
+    client->play.adapter = draw_adapter(load, &client->traits);
 }
 
 /* An engine computes a system prompt anew for each adapter. */
 static uint32_t draw_system_prompt(const struct session_shape *shape, struct client *client)
 {
-    return client->adapter * shape->shared_count +
+    return client->play.adapter * shape->shared_count +
            (uint32_t)gv_prng_below(&client->prng, shape->shared_count);
 }
 
@@ -130,10 +143,10 @@ static void repeat_prompt(struct agents *agents, struct client *client,
                                .turns = agents->drawn.turns, .count = 1, .shared = session->shared},
                            prompt);
     }
-    client->prompts[0] = *prompt;
-    client->prompts[0].session = session->name;
-    client->prompts[0].at_us = own.pause_us;
-    client->prompts[0].output_tokens = own.output_tokens;
+    client->play.prompts[0] = *prompt;
+    client->play.prompts[0].session = session->name;
+    client->play.prompts[0].at_us = own.pause_us;
+    client->play.prompts[0].output_tokens = own.output_tokens;
 }
 
 /* Draw session `number` of the fixed set, and leave `prng` to its other properties. */
@@ -146,6 +159,19 @@ static void draw_of_set(struct agents *agents, uint32_t number, struct gv_prng *
 static bool is_set_taken(const struct agents *agents)
 {
     return agents->load->sessions > 0 && agents->taken_count == agents->load->sessions;
+}
+
+/* Go to the parent's turn `first`, behind the subagents that were called before it. */
+static void start_at(struct client *client, size_t first)
+{
+    struct play *play = &client->play;
+    client->next = first;
+    play->uncalled = client->end;
+    while (play->uncalled < play->count && play->prompts[play->uncalled].called_after <= first) {
+        play->uncalled += 1;
+    }
+    play->is_starting = true;
+    play->has_begun = play->has_failed = false;
 }
 
 static void begin_session(struct agents *agents, struct client *client, bool is_under_way)
@@ -175,19 +201,20 @@ static void begin_session(struct agents *agents, struct client *client, bool is_
         .shared =
             client->kind == CLIENT_CHAT ? LAB_NONE : draw_system_prompt(&source->shape, client),
         .name = ++agents->session_count};
-    client->prompts =
-        gv_mem_resize(GV_MEM_GENERAL, client->prompts, session.count * sizeof *client->prompts);
-    GV_ASSERT(client->prompts != NULL);
+    client->play.prompts = gv_mem_resize(GV_MEM_GENERAL, client->play.prompts,
+                                         session.count * sizeof *client->play.prompts);
+    GV_ASSERT(client->play.prompts != NULL);
     if (agents->repeated != NULL && session.count == 1 && client->kind != CLIENT_CHAT) {
         repeat_prompt(agents, client, &session);
     } else {
-        corpus_add_session(agents->corpus, &session, client->prompts);
+        corpus_add_session(agents->corpus, &session, client->play.prompts);
     }
-    client->count = client->whole_count = session.count;
-    client->next = first;
-    client->has_failed = client->has_begun = false;
-    client->is_starting = true;
-    client->started_at_us = LAB_NEVER;
+    agents->session_count = client->play.prompts[session.count - 1].session;
+    client->play.count = session.count;
+    client->play.is_of_set = is_of_set;
+    client->play.started_at_us = LAB_NEVER;
+    client->end = sessions_parent_count(&agents->drawn);
+    start_at(client, first);
 }
 
 static void queue_turn(struct agents *agents, uint32_t client, uint64_t at_us)
@@ -224,9 +251,10 @@ static uint32_t add_client(struct agents *agents, enum client_kind kind, double 
     struct client *client = &agents->list[number];
     agents->free_client = client->next_free;
     client->kind = kind;
+    client->parent = number;
     client->tenant = tenant_at(agents->load, tenant_point);
-    client->is_first = true;
-    agents->clients.session_count += kind != CLIENT_CHAT;
+    client->is_first = kind == CLIENT_VISITOR || kind == CLIENT_CHAT;
+    agents->clients.session_count += kind == CLIENT_USER || kind == CLIENT_VISITOR;
     gv_prng_init(&client->prng, gv_prng_next(&agents->prngs[kind]));
     return number;
 }
@@ -265,6 +293,24 @@ static uint64_t due(const struct lab_clients *clients)
     return turn == NULL || is_full ? LAB_NEVER : turn->number;
 }
 
+static struct play *play_of(const struct agents *agents, const struct client *client)
+{
+    return &agents->list[client->parent].play;
+}
+
+/* Does the client call subagents before its next turn? */
+static bool calls(const struct client *client)
+{
+    const struct play *play = &client->play;
+    return client->kind != CLIENT_SUBAGENT && !play->has_failed && play->uncalled < play->count &&
+           play->prompts[play->uncalled].called_after == client->next;
+}
+
+static bool has_next(const struct agents *agents, const struct client *client)
+{
+    return client->next < client->end && !play_of(agents, client)->has_failed;
+}
+
 static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
 {
     struct agents *agents = (struct agents *)clients;
@@ -272,27 +318,27 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
     uint64_t due_us;
     GV_ASSERT(queue_pop(&agents->turns, LAB_NEVER, &due_us, &event));
     struct client *client = &agents->list[event.node];
-    bool is_stray = client->next > 0 && gv_prng_unit(&client->traits) < agents->load->stray_misses;
-    client->started_at_us = lab_earlier(client->started_at_us, now_us);
-    const struct lab_turn turn = {.prompt = &client->prompts[client->next++],
+    struct play *play = play_of(agents, client);
+    const struct corpus_prompt *prompt = &play->prompts[client->next++];
+    bool is_stray = prompt->follows && gv_prng_unit(&client->traits) < agents->load->stray_misses;
+    play->started_at_us = lab_earlier(play->started_at_us, now_us);
+    const struct lab_turn turn = {.prompt = prompt,
                                   .client = event.node,
                                   .tenant = client->tenant,
-                                  .adapter = client->adapter,
-                                  .waited_us =
-                                      client->is_starting ? now_us - client->started_at_us : 0,
-                                  .is_start = client->is_starting,
+                                  .adapter = play->adapter,
+                                  .waited_us = play->is_starting ? now_us - play->started_at_us : 0,
+                                  .is_start = play->is_starting,
                                   .is_chat = client->kind == CLIENT_CHAT,
-                                  .is_unstreamed = client->is_unstreamed,
+                                  .is_unstreamed = play->is_unstreamed,
                                   .is_stray = is_stray};
-    bool has_arrived = client->is_first && client->kind != CLIENT_USER;
-    client->is_first = client->is_starting = false;
+    bool has_arrived = client->is_first;
+    client->is_first = play->is_starting = false;
     client->is_queued = false;
     client->sent_at_us = now_us;
     client->open_count += 1;
     agents->open_count += 1;
-    if (agents->load->pacing == LAB_PACING_OVERLAP && client->next < client->count) {
-        queue_turn(agents, event.node,
-                   now_us + client->prompts[client->next].at_us + LAB_PAUSE_MIN_US);
+    if (agents->load->pacing == LAB_PACING_OVERLAP && has_next(agents, client) && !calls(client)) {
+        queue_turn(agents, event.node, now_us + prompt[1].at_us + LAB_PAUSE_MIN_US);
     }
     if (has_arrived) {
         add_arrival(agents, client->kind, due_us);
@@ -300,34 +346,82 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
     return turn;
 }
 
-/* The client has no request open, and none queued. */
-static void go_on(struct agents *agents, const struct lab_turn *turn, uint64_t now_us)
+static void queue_next(struct agents *agents, uint32_t number, uint64_t now_us)
 {
-    struct client *client = &agents->list[turn->client];
-    bool is_of_set = agents->load->sessions > 0 && client->kind == CLIENT_USER;
-    if (is_of_set && client->has_failed && !client->has_begun) {
-        /* A router that refuses a start must not be rid of the session's work. */
-        client->count = client->whole_count;
-        client->next = 0;
-        client->has_failed = false;
-        client->is_starting = true;
-    }
-    agents->clients.unended_sessions -= is_of_set && client->next == client->count;
-    if (client->next == client->count && (client->kind != CLIENT_USER || is_set_taken(agents))) {
-        agents->clients.session_count -= client->kind != CLIENT_CHAT;
-        client->next_free = agents->free_client;
-        agents->free_client = turn->client;
-        return;
-    }
-    if (client->next == client->count) {
-        begin_session(agents, client, false);
-    }
-    uint64_t pause_us = client->prompts[client->next].at_us;
+    const struct client *client = &agents->list[number];
+    uint64_t pause_us = play_of(agents, client)->prompts[client->next].at_us;
     if (agents->load->pacing != LAB_PACING_PAUSE) {
         pause_us -= lab_earlier(pause_us, now_us - client->sent_at_us);
     }
     /* Without a pause, requests that fail at once would keep the time from passing. */
-    queue_turn(agents, turn->client, now_us + pause_us + LAB_PAUSE_MIN_US);
+    queue_turn(agents, number, now_us + pause_us + LAB_PAUSE_MIN_US);
+}
+
+static void call_subagent(struct agents *agents, uint32_t parent_number, uint64_t now_us)
+{
+    uint32_t number = add_client(agents, CLIENT_SUBAGENT, 0);
+    struct client *subagent = &agents->list[number];
+    struct client *parent = &agents->list[parent_number];
+    struct play *play = &parent->play;
+    subagent->parent = parent_number;
+    subagent->tenant = parent->tenant;
+    subagent->sent_at_us = now_us;
+    gv_prng_init(&subagent->traits, gv_prng_next(&parent->traits));
+    subagent->next = play->uncalled;
+    do {
+        play->uncalled += 1;
+    } while (play->uncalled < play->count && play->prompts[play->uncalled].follows);
+    subagent->end = play->uncalled;
+    play->called_count += 1;
+    queue_next(agents, number, now_us);
+}
+
+static void remove_client(struct agents *agents, uint32_t number)
+{
+    struct client *client = &agents->list[number];
+    agents->clients.session_count -= client->kind == CLIENT_USER || client->kind == CLIENT_VISITOR;
+    client->next_free = agents->free_client;
+    agents->free_client = number;
+}
+
+/* The client has played its session as far as it could. False: it has left. */
+static bool take_another(struct agents *agents, uint32_t number)
+{
+    struct client *client = &agents->list[number];
+    if (client->play.is_of_set && !client->play.has_begun) {
+        /* A router that lets a start time out must not be rid of the session's work. */
+        start_at(client, 0);
+        return true;
+    }
+    agents->clients.unended_sessions -= client->play.is_of_set;
+    if (client->kind != CLIENT_USER || is_set_taken(agents)) {
+        remove_client(agents, number);
+        return false;
+    }
+    begin_session(agents, client, false);
+    return true;
+}
+
+/* The client has no request open, and none queued. */
+static void go_on(struct agents *agents, uint32_t number, uint64_t now_us)
+{
+    const struct client *client = &agents->list[number];
+    if (client->kind == CLIENT_SUBAGENT && !has_next(agents, client)) {
+        remove_client(agents, number);
+        number = client->parent;
+        struct client *parent = &agents->list[number];
+        parent->sent_at_us = now_us; /* so that any pacing pauses from here */
+        if (--parent->play.called_count > 0) {
+            return;
+        }
+    }
+    if (calls(&agents->list[number])) {
+        while (calls(&agents->list[number])) {
+            call_subagent(agents, number, now_us);
+        }
+    } else if (has_next(agents, &agents->list[number]) || take_another(agents, number)) {
+        queue_next(agents, number, now_us);
+    }
 }
 
 static enum lab_failure on_answer(struct lab_clients *clients, const struct lab_turn *turn,
@@ -335,29 +429,28 @@ static enum lab_failure on_answer(struct lab_clients *clients, const struct lab_
 {
     struct agents *agents = (struct agents *)clients;
     struct client *client = &agents->list[turn->client];
-    bool fails = turn->is_given_up && !client->has_failed;
+    struct play *play = play_of(agents, client);
+    enum lab_failure failure = LAB_NO_FAILURE;
     client->open_count -= 1;
-    enum lab_failure failure = client->has_begun ? LAB_FAILED_BEGUN : LAB_FAILED_START;
     agents->open_count -= 1;
-    client->has_begun |= !turn->is_given_up && !client->has_failed;
-    if (agents->load->sessions > 0 && client->kind == CLIENT_USER) {
-        clients->unserved_turns -= !turn->is_given_up && !client->has_failed;
-    }
-    if (fails) {
-        client->has_failed = true;
-        client->count = client->next + client->is_queued;
+    if (!play->has_failed && turn->is_given_up) {
+        play->has_failed = true;
+        failure = play->has_begun ? LAB_FAILED_BEGUN : LAB_FAILED_START;
+    } else if (!play->has_failed) {
+        play->has_begun = true;
+        clients->unserved_turns -= play->is_of_set;
     }
     if (client->open_count == 0 && !client->is_queued) {
-        go_on(agents, turn, now_us);
+        go_on(agents, turn->client, now_us);
     }
-    return fails ? failure : LAB_NO_FAILURE;
+    return failure;
 }
 
 static void free_clients(struct lab_clients *clients)
 {
     struct agents *agents = (struct agents *)clients;
     for (size_t i = 0; i < agents->count; i++) {
-        gv_mem_free(GV_MEM_GENERAL, agents->list[i].prompts);
+        gv_mem_free(GV_MEM_GENERAL, agents->list[i].play.prompts);
     }
     queue_deinit(&agents->turns);
     gv_mem_free(GV_MEM_GENERAL, agents->drawn.turns);
@@ -374,7 +467,6 @@ static void add_users(struct agents *agents)
         uint32_t number = add_client(agents, CLIENT_USER, (i + 0.5) / load->users);
         struct client *client = &agents->list[number];
         client->kind = load->visitors_per_s > 0 ? CLIENT_VISITOR : CLIENT_USER;
-        client->is_first = false;
         begin_session(agents, client, load->begins_under_way);
         uint32_t from_s = load->tenants[client->tenant].begins_at_s;
         double at_s = from_s + gv_prng_unit(&client->prng) * (from_s > 0 ? 1 : load->ramp_s);

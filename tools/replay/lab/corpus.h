@@ -34,8 +34,9 @@ struct corpus_segment {
 };
 
 struct corpus_prompt {
-    uint64_t at_us; /* arrival; with `follows`: time after the end of the previous answer */
-    bool follows;   /* it is the next turn of the prompt before it in the corpus */
+    uint64_t at_us;        /* arrival; with `follows`: time after the end of the previous answer */
+    bool follows;          /* it is the next turn of the prompt before it in the corpus */
+    uint32_t called_after; /* as in struct corpus_turn */
     uint64_t session;
     const struct corpus_prompt *previous; /* the prompt before it in its session; NULL */
     uint64_t tokens;
@@ -74,13 +75,16 @@ struct corpus_turn {
     uint32_t kept_tokens;   /* of these, from the turn before it */
     uint32_t output_tokens; /* at least 1 */
     bool has_answer;        /* the next turn may keep the answer, too */
+    /* In the first turn of a subagent, the number of turns that its parent has had; otherwise 0. A
+     * session lists the parent's turns first, and then those of one subagent after another. */
+    uint32_t called_after;
 };
 
 struct corpus_session {
     const struct corpus_turn *turns; /* borrowed */
     size_t count;
     uint32_t shared; /* the system prompt that all its turns begin with; LAB_NONE */
-    uint64_t name;
+    uint64_t name;   /* its subagents have the next numbers */
 };
 
 /** Convert a trace. False: out of memory, or api/prompt refuses a text. */

@@ -84,6 +84,7 @@ void corpus_add_session(struct corpus *corpus, const struct corpus_session *sess
                         struct corpus_prompt *prompts)
 {
     struct text text = {.path = corpus->path_count};
+    uint64_t name = session->name;
     GV_ASSERT(corpus->grows);
     if (corpus->shared_blocks > 0 && session->shared != LAB_NONE) {
         extend(corpus, &text, session->shared);
@@ -99,10 +100,13 @@ void corpus_add_session(struct corpus *corpus, const struct corpus_session *sess
             uint32_t count = next_cut(session, i, text.path_blocks) - text.path_blocks;
             extend(corpus, &text, add_segment(corpus, last, count));
         }
+        bool follows = i > 0 && turn->called_after == 0;
+        name += turn->called_after > 0;
         prompts[i] = (struct corpus_prompt){.at_us = turn->pause_us,
-                                            .follows = i > 0,
-                                            .session = session->name,
-                                            .previous = i > 0 ? &prompts[i - 1] : NULL,
+                                            .follows = follows,
+                                            .called_after = turn->called_after,
+                                            .session = name,
+                                            .previous = follows ? &prompts[i - 1] : NULL,
                                             .tokens = turn->tokens,
                                             .output_tokens = turn->output_tokens,
                                             .block_count = (turn->tokens + LAB_BLOCK_TOKENS - 1) /

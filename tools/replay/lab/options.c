@@ -536,8 +536,8 @@ static void check_combination(void)
     if (given.fleet.most > 0 && (agent_flags.name == NULL || given.situation != LAB_CALM)) {
         flags_refuse("--fleet needs --agents, and takes no --situation");
     }
-    if (given.overflow.after_ms > 0 && agent_flags.name == NULL) {
-        flags_refuse("--overflow-ms needs --agents");
+    if ((given.overflow.after_ms > 0 || given.agents.sessions > 0) && agent_flags.name == NULL) {
+        flags_refuse("--overflow-ms or --sessions needs --agents");
     }
     if (given.judges_causes && (agent_flags.name == NULL || !given.json)) {
         flags_refuse("--causes needs --agents and --json");

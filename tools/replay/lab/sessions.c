@@ -143,6 +143,15 @@ void sessions_draw_nth(const struct session_source *source, uint64_t seed, uint3
     copy_from_library(source, shuffled(count, seed, number % count), list);
 }
 
+size_t sessions_parent_count(const struct session_list *list)
+{
+    size_t count = 0;
+    while (count < list->count && list->turns[count].called_after == 0) {
+        count += 1;
+    }
+    return count;
+}
+
 struct session_means sessions_measure(const struct session_source *source)
 {
     struct session_means sums = {.turns = 0};
@@ -211,43 +220,99 @@ static void add_start(struct session_library *library)
     library->starts[library->count] = library->all.count;
 }
 
+static const char *agent_of(const json_t *line)
+{
+    const char *agent = json_string_value(json_object_get(line, "agent"));
+    return agent == NULL ? "" : agent;
+}
+
+/* Append `line` to the list `key` of `lists`, which keeps its keys in the order of insertion. */
+static void add_to_list(json_t *lists, const char *key, json_t *line)
+{
+    if (json_object_get(lists, key) == NULL) {
+        GV_ASSERT(json_object_set_new_nocheck(lists, key, json_array()) == 0);
+    }
+    GV_ASSERT(json_array_append(json_object_get(lists, key), line) == 0);
+}
+
+/* `before` is the line of the turn that was added last; NULL: this is the session's first. */
+static struct corpus_turn turn_of(const json_t *line, const json_t *before)
+{
+    double tokens = number_of(line, "in", 1, SPREAD_MAX);
+    double blocks = common_blocks(json_object_get(line, "h"), json_object_get(before, "h"));
+    return (struct corpus_turn){
+        .tokens = (uint32_t)tokens,
+        .kept_tokens = (uint32_t)fmin(tokens - 1, blocks * LAB_BLOCK_TOKENS),
+        .output_tokens = (uint32_t)number_of(line, "out", 1, ANSWER_MAX),
+        .pause_us = (uint64_t)(number_of(line, "think_time", 0, SPREAD_MAX) * 1e6)};
+}
+
+/* Add the parent's turns, and sort the other lines into `subagents`. Returns the last line added.
+ *
+ * A subagent's lines stand where it was called, and their times count from that call. The parent's
+ * next pause includes the time of its slowest subagent, which is played and so must be taken off.
+ */
+static const json_t *add_parent(struct session_library *library, const json_t *lines,
+                                json_t *subagents)
+{
+    const char *parent = agent_of(json_array_get(lines, 0));
+    const json_t *before = NULL;
+    json_int_t count = 0;
+    double called_s = 0;
+    for (size_t i = 0; i < json_array_size(lines); i++) {
+        json_t *line = json_array_get(lines, i);
+        if (strcmp(agent_of(line), parent) != 0) {
+            called_s = fmax(called_s, number_of(line, "t", 0, SPREAD_MAX) +
+                                          number_of(line, "api_time", 0, SPREAD_MAX));
+            GV_ASSERT(json_object_set_new(line, "called_after", json_integer(count)) == 0);
+            add_to_list(subagents, agent_of(line), line);
+            continue;
+        }
+        struct corpus_turn turn = turn_of(line, before);
+        turn.pause_us = (uint64_t)fmax(0, (double)turn.pause_us - called_s * 1e6);
+        add_turn(&library->all, turn);
+        before = line;
+        count += 1;
+        called_s = 0;
+    }
+    return before;
+}
+
+/* A subagent's first turn keeps what it has in common with the turn that is listed before it, so
+ * that subagents share their system prompt. */
 static void add_session(struct session_library *library, const json_t *lines)
 {
-    const json_t *before = NULL;
-    for (size_t i = 0; i < json_array_size(lines); i++) {
-        const json_t *line = json_array_get(lines, i);
-        const json_t *runs = json_object_get(line, "h");
-        double tokens = number_of(line, "in", 1, SPREAD_MAX);
-        double kept = fmin(tokens - 1, common_blocks(runs, before) * LAB_BLOCK_TOKENS);
-        add_turn(&library->all,
-                 (struct corpus_turn){
-                     .tokens = (uint32_t)tokens,
-                     .kept_tokens = (uint32_t)kept,
-                     .output_tokens = (uint32_t)number_of(line, "out", 1, ANSWER_MAX),
-                     .pause_us = (uint64_t)(number_of(line, "think_time", 0, SPREAD_MAX) * 1e6)});
-        before = runs;
+    json_t *subagents = json_object();
+    const json_t *before = add_parent(library, lines, subagents);
+    for (void *at = json_object_iter(subagents); at != NULL;
+         at = json_object_iter_next(subagents, at)) {
+        const json_t *own = json_object_iter_value(at);
+        for (size_t i = 0; i < json_array_size(own); i++) {
+            const json_t *line = json_array_get(own, i);
+            struct corpus_turn turn = turn_of(line, before);
+            turn.called_after =
+                i == 0 ? (uint32_t)number_of(line, "called_after", 1, SPREAD_MAX) : 0;
+            add_turn(&library->all, turn);
+            before = line;
+        }
     }
+    json_decref(subagents);
     library->count += 1;
     add_start(library);
 }
 
-/* Append `line` to the lines of its agent. False: it is no line of an agentic trace. */
-static bool add_line(json_t *agents, json_t *line)
+/* Append `line` to the lines of its session. False: it is no line of an agentic trace. */
+static bool add_line(json_t *sessions, json_t *line)
 {
     const char *trace = json_string_value(json_object_get(line, "trace"));
-    const char *agent = json_string_value(json_object_get(line, "agent"));
-    char key[256];
     if (trace == NULL || !json_is_array(json_object_get(line, "h"))) {
         return false;
     }
-    (void)snprintf(key, sizeof key, "%s\n%s", trace, agent == NULL ? "" : agent);
-    if (json_object_get(agents, key) == NULL) {
-        (void)json_object_set_new_nocheck(agents, key, json_array());
-    }
-    return json_array_append(json_object_get(agents, key), line) == 0;
+    add_to_list(sessions, trace, line);
+    return true;
 }
 
-static bool read_lines(json_t *agents, FILE *file, const char *name)
+static bool read_lines(json_t *sessions, FILE *file, const char *name)
 {
     char *text = NULL;
     size_t capacity = 0;
@@ -256,7 +321,7 @@ static bool read_lines(json_t *agents, FILE *file, const char *name)
     bool good = true;
     while (good && (length = getline(&text, &capacity, file)) > 0) {
         json_t *line = json_loadb(text, (size_t)length, 0, NULL);
-        good = add_line(agents, line);
+        good = add_line(sessions, line);
         json_decref(line);
         number += 1;
     }
@@ -267,18 +332,6 @@ static bool read_lines(json_t *agents, FILE *file, const char *name)
     return good;
 }
 
-/* `numbers` has the number of each original session that was asked for so far. */
-static bool is_in_half(json_t *numbers, const json_t *lines, enum session_half half)
-{
-    const char *trace = json_string_value(json_object_get(json_array_get(lines, 0), "trace"));
-    if (json_object_get(numbers, trace) == NULL) {
-        json_t *number = json_integer((json_int_t)json_object_size(numbers));
-        (void)json_object_set_new_nocheck(numbers, trace, number);
-    }
-    bool is_even = json_integer_value(json_object_get(numbers, trace)) % 2 == 0;
-    return half == SESSIONS_ALL || is_even == (half == SESSIONS_TUNE);
-}
-
 bool sessions_read(struct session_library *library, const char *file, enum session_half half)
 {
     *library = (struct session_library){.starts = NULL};
@@ -287,20 +340,20 @@ bool sessions_read(struct session_library *library, const char *file, enum sessi
         (void)fprintf(stderr, "replay lab: cannot read %s\n", file);
         return false;
     }
-    json_t *agents = json_object(); /* it keeps the order of insertion */
-    json_t *numbers = json_object();
-    bool good = read_lines(agents, stream, file);
+    json_t *sessions = json_object();
+    bool good = read_lines(sessions, stream, file);
+    bool is_even = true;
     (void)fclose(stream);
     add_start(library);
-    for (void *at = json_object_iter(agents); good && at != NULL;
-         at = json_object_iter_next(agents, at)) {
+    for (void *at = json_object_iter(sessions); good && at != NULL;
+         at = json_object_iter_next(sessions, at), is_even = !is_even) {
         const json_t *lines = json_object_iter_value(at);
-        if (is_in_half(numbers, lines, half) && json_array_size(lines) >= TURNS_MIN) {
+        bool is_in_half = half == SESSIONS_ALL || is_even == (half == SESSIONS_TUNE);
+        if (is_in_half && json_array_size(lines) >= TURNS_MIN) {
             add_session(library, lines);
         }
     }
-    json_decref(numbers);
-    json_decref(agents);
+    json_decref(sessions);
     if (good && library->count == 0) {
         (void)fprintf(stderr, "replay lab: %s: no session has %d turns\n", file, TURNS_MIN);
     }

@@ -45,7 +45,7 @@ struct session_library {
     size_t count, capacity;
 };
 
-/* The sessions of a trace are numbered from 0 as they first appear. Subagents go with theirs. */
+/* The sessions of a trace are numbered from 0 as they first appear. */
 enum session_half {
     SESSIONS_ALL = 0,
     SESSIONS_TUNE, /* the even ones */
@@ -67,8 +67,8 @@ struct session_means {
     double turns; /* of a session */
 };
 
-/** Read the sessions of more than three turns from an agentic trace. Each agent of a session is a
- * session of its own. False: a message was printed. */
+/** Read the sessions of more than three turns from an agentic trace. The agent of a session's first
+ * line is the parent of its others. False: a message was printed. */
 bool sessions_read(struct session_library *library, const char *file, enum session_half half);
 void sessions_free(struct session_library *library);
 
@@ -80,6 +80,9 @@ void sessions_draw(const struct session_source *source, struct gv_prng *prng,
  * follows from `seed`, and then begins again; a shape draws from `prng`. */
 void sessions_draw_nth(const struct session_source *source, uint64_t seed, uint32_t number,
                        struct gv_prng *prng, struct session_list *list);
+
+/** The turns at the beginning of `list` that are no subagent's. */
+size_t sessions_parent_count(const struct session_list *list);
 
 struct session_means sessions_measure(const struct session_source *source);
 
