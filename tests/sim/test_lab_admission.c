@@ -370,10 +370,10 @@ static void every_engine_gets_its_share_with_40_kb_of_shared_prompt(void)
 /* ---- engines of real size ---- */
 
 /* Sessions of some 130,000 tokens on one engine, of which about 17 fit. */
-static void use_h100(uint32_t users, uint64_t seed)
+static void use_moe(uint32_t users, uint64_t seed)
 {
     use_coding(users);
-    CU_ASSERT_TRUE_FATAL(lab_engine_named("h100", &options));
+    CU_ASSERT_TRUE_FATAL(lab_engine_named("moe", &options));
     struct session_shape *shape = &options.agents.source.shape;
     shape->first_tokens = (struct spread){90000, 90000, 0.3};
     shape->growth_tokens = (struct spread){1500, 1500, 0.8};
@@ -391,10 +391,10 @@ static void use_h100(uint32_t users, uint64_t seed)
 
 static void the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded(void)
 {
-    use_h100(15, 1);
+    use_moe(15, 1);
     struct lab_result best = run("prefix_cost");
     for (uint32_t users = 34; users <= 120; users += 43) {
-        use_h100(users, users);
+        use_moe(users, users);
         struct lab_result with = run("prefix_cost");
         struct lab_result without = run("prefix_cost/off");
         GV_ASSERT_THAT(lab_turns_per_minute(&with), >=, 0.7 * lab_turns_per_minute(&best));
@@ -415,11 +415,11 @@ static void whatever_an_engine_tells_and_clients_ask_the_rate_is_nearly_the_same
         HOST,
         COUNT
     };
-    use_h100(48, 1);
+    use_moe(48, 1);
     struct lab_result plain = run("prefix_cost");
     for (int kind = 0; kind < COUNT; kind++) {
         static const double told[COUNT] = {4, 0.5, 0, 1, 1, 1, 1, 1};
-        use_h100(48, 1);
+        use_moe(48, 1);
         options.told = told[kind];
         options.knowledge = kind == COUNTERS ? LAB_COUNTERS : LAB_ANSWERS;
         options.agents.unstreamed = kind == UNSTREAMED;
@@ -436,7 +436,7 @@ static void whatever_an_engine_tells_and_clients_ask_the_rate_is_nearly_the_same
 static void counters_alone_end_a_thrashing_that_a_wrong_size_has_caused(void)
 {
     for (uint32_t users = 34; users <= 72; users += 38) {
-        use_h100(users, users);
+        use_moe(users, users);
         options.told = 4;
         options.knowledge = LAB_COUNTERS;
         struct lab_result with = run("prefix_cost");
@@ -449,7 +449,7 @@ static void a_larger_swap_share_trades_turns_for_a_shorter_wait(void)
 {
     struct lab_result results[2];
     for (int i = 0; i < 2; i++) {
-        use_h100(48, 1);
+        use_moe(48, 1);
         options.policy.swap_share = i == 0 ? 0.2 : 0.5;
         results[i] = run("prefix_cost");
     }

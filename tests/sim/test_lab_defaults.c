@@ -21,7 +21,7 @@
     "--engines 4 --prefill-engines 2 --resize-to 6 --users 40 --slots 12 --prefill 40000 "         \
     "--ramp-s 5 --warm-up-s 60 --seconds 140 "
 #define REAL_SIZE                                                                                  \
-    "--agents coding --engine h100 --look-ms 100 --first-tokens 100000~0.3 --answer-tokens "       \
+    "--agents coding --engine moe --look-ms 100 --first-tokens 100000~0.3 --answer-tokens "        \
     "400~0.7 "
 
 /* The seed is also the number of routers. */

@@ -21,12 +21,11 @@ static void a_named_engine_has_its_size_and_gives_a_trace_a_longer_run(void)
 {
     static const struct session_library library;
     use_coding(1, 1);
-    CU_ASSERT_FALSE(lab_engine_named("h200", &options));
-    CU_ASSERT(lab_engine_named("h100-host", &options));
-    CU_ASSERT_EQUAL(options.host_tokens, 8740000);
+    CU_ASSERT_FALSE(lab_engine_named("h100", &options));
+    CU_ASSERT(lab_engine_named("moe", &options));
     CU_ASSERT_EQUAL(options.end_s, 60);
     lab_agents_of_trace(&library, &options);
-    CU_ASSERT(lab_engine_named("h100", &options));
+    CU_ASSERT(lab_engine_named("moe", &options));
     CU_ASSERT_EQUAL(options.host_tokens, 0);
     CU_ASSERT_EQUAL(options.engine.cache_tokens, 2237040);
     CU_ASSERT_EQUAL(options.end_s, 5400);

@@ -52,7 +52,7 @@ static void sessions_add_less_than_a_tenth_to_the_gossip(void)
 static void fifty_thousand_sessions_outlast_pauses_of_a_minute(void)
 {
     CU_ASSERT_EQUAL(
-        lab("--agents coding --engines 64 --engine h100 --users 50000 --pause-s 60 "
+        lab("--agents coding --engines 64 --engine moe --users 50000 --pause-s 60 "
             "--shared-tokens 100 --first-tokens 300 --growth-tokens 50 --answer-tokens 2",
             "--seconds 150 --ramp-s 60 --routers 1 --contenders prefix_cost --json"),
         0);

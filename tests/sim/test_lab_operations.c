@@ -13,7 +13,7 @@
           "--turns 4-8 --pause-s 0.5-1.5 --cache-tokens 100000 --prefill 8000 --decode-ms 5 "      \
           "--per-running-ms 0.5 --ramp-s 15 --warm-up-s 120 --seconds 200 "
 #define REAL_SIZE                                                                                  \
-    SMALL "--engine h100 --first-tokens 100000~0.3 --answer-tokens 400~0.7 --growth-tokens "       \
+    SMALL "--engine moe --first-tokens 100000~0.3 --answer-tokens 400~0.7 --growth-tokens "        \
           "1500~1 --turns 20-60 --pause-s 4~1 --ramp-s 200 --warm-up-s 700 --seconds 1200 "
 
 /* ---- the gauge ---- */

@@ -149,7 +149,7 @@ static void three_nodes_do_as_well_as_one(void)
 
 static void chats_of_9000_tokens_finish_more_turns_than_those_of_14000(void)
 {
-    const char *load = "--agents coding --engine h100 --engines 2 --fill 1.5 --growth-tokens 100 "
+    const char *load = "--agents coding --engine moe --engines 2 --fill 1.5 --growth-tokens 100 "
                        "--pause-s 5 --seconds 1200 --warm-up-s 600 --look-ms 100 "
                        "--contenders prefix_cost --json --first-tokens";
     CU_ASSERT_EQUAL_FATAL(lab(load, "14000"), 0);

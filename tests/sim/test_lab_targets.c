@@ -11,8 +11,8 @@
 #define TWICE     CODING "--users 60 --routers 3"
 #define ENDLESS   CODING "--users 60 --routers 1 --turns 2000 --growth-tokens 1 --answer-tokens 10"
 #define DOCUMENTS CODING "--users 100 --routers 2 --turns 1 --first-tokens 8000~0.5 --pause-s 0"
-#define H100                                                                                       \
-    "--agents coding --engine h100 --engines 1 --routers 1 --users 34 --first-tokens 90000~0.3 "   \
+#define MOE                                                                                        \
+    "--agents coding --engine moe --engines 1 --routers 1 --users 34 --first-tokens 90000~0.3 "    \
     "--growth-tokens 1500~0.8 --answer-tokens 400~0.8 --pause-s 2-10 --turns 20-60 --look-ms 100 " \
     "--ramp-s 300 --warm-up-s 1200 --seconds 3600"
 #define TARGET "--ttft-target-secs"
@@ -72,7 +72,7 @@ static void twice_the_p99_of_thrashing_is_met_with_twice_its_throughput(void)
 static void that_holds_for_other_engines_clients_and_clusters(void)
 {
     static const char *const loads[] = {
-        H100,
+        MOE,
         ENDLESS " --seed 2",
         CODING "--seed 3 --users 120 --routers 1",
         CODING "--seed 4 --users 60 --routers 5 --unstreamed 0.5 --knowledge counters",
@@ -116,7 +116,7 @@ static void pairs_of_prefill_and_decode_workers_meet_a_target(void)
 
 static void an_impossible_target_costs_no_throughput_and_starves_nobody(void)
 {
-    static const char *const loads[] = {TWICE, H100};
+    static const char *const loads[] = {TWICE, MOE};
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
         struct outcome usual = run(loads[i], TARGET, 0);
         const double targets[] = {0.001, run_off(loads[i]).p99_s / 2};
@@ -150,7 +150,7 @@ static bool meets_attainable_target(const char *load, int seed)
  * the scheduler draws it anew. So the median of five counts. */
 static void the_attainable_target_is_met_and_so_is_the_set_one_with_the_engines_named(void)
 {
-    static const char *const loads[] = {TWICE, H100, DOCUMENTS};
+    static const char *const loads[] = {TWICE, MOE, DOCUMENTS};
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
         double target_s = run_off(loads[i]).p99_s / 2;
         char flags[64];
@@ -179,7 +179,7 @@ static void below_saturation_a_target_changes_nothing(void)
 
 static void a_lenient_target_gains_throughput(void)
 {
-    const char *load = H100 " --turns 100-200 --growth-tokens 100";
+    const char *load = MOE " --turns 100-200 --growth-tokens 100";
     struct outcome usual = run(load, TARGET, 0);
     struct outcome with = run(load, TARGET, 2 * usual.p99_s);
     GV_ASSERT_THAT(with.turns, >=, 1.05 * usual.turns);

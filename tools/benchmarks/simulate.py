@@ -150,7 +150,7 @@ def cache_misses(traces: Path | None = None, count: int = 20, jobs: int = 1, fla
     predict for twice the KV memory: on the agent trace, on --count random loads, and on half as many harder ones."""
     if traces:
         loads = {
-            f"{users} agents, {contender}": f"{AGENT_TRACE} --engine h100 --users {users} --contenders {contender}"
+            f"{users} agents, {contender}": f"{AGENT_TRACE} --engine moe --users {users} --contenders {contender}"
             for contender in ("prefix_cost", "prefix_cost/off")
             for users in (50, 100, 140, 280)  # About 70 fit.
         }
@@ -167,7 +167,7 @@ def overflow(traces: Path | None = None, loads: tuple[str, ...] = (), flags: str
     developed with --flags='--seed 1'."""
     rows = []
     for name, words in choose(OVERFLOW_LOADS, loads, traces, flags).items():
-        common = (*"--engine h100 --contenders prefix_cost --engines 2 --seed 2".split(), *words)
+        common = (*"--engine moe --contenders prefix_cost --engines 2 --seed 2".split(), *words)
         capacity = max(result["turns_per_minute"] for result in simulate(*common, "--fill", "0.7,0.85,1"))
         turns = 35 if name == "agent-trace" else 25  # that a session plays within a run, on average
         for of in simulate(*common, "--visitors", 2 * capacity / 60 / turns, "--overflow-ms", 20_000):

@@ -75,25 +75,16 @@ static void set_gpus(const struct gpus *gpus, struct lab_options *options)
     lab_profile_set_defaults(options);
 }
 
-/* Qwen3-Coder-30B-A3B-FP8 on two H100 under vLLM, as README.md explains. Such an engine needs
- * minutes to compute its cache once, so the sessions of a trace get a longer run. */
+/* Such an engine needs minutes to compute its cache once, so the sessions of a trace get a longer
+ * run. */
 bool lab_engine_named(const char *name, struct lab_options *options)
 {
-    bool has_host = strcmp(name, "h100-host") == 0;
-    if (!has_host && strcmp(name, "h100") != 0 && gpus_find(name) == NULL) {
+    const struct gpus *gpus = gpus_find(name);
+    if (gpus == NULL) {
         return false;
     }
-    options->engine = (struct sched_limits){.step_us = 8000,
-                                            .context_us_per_token = 0.0105,
-                                            .prefill_us_per_token = 1e6 / 24000,
-                                            .max_running = 256,
-                                            .max_batched_tokens = 8192,
-                                            .memory_tokens = 2237040,
-                                            .cache_tokens = 2237040};
-    if (gpus_find(name) != NULL) {
-        set_gpus(gpus_find(name), options);
-    }
-    options->host_tokens = has_host ? 8740000 : 0;
+    set_gpus(gpus, options);
+    options->host_tokens = 0;
     if (options->agents.source.library != NULL) {
         options->agents.warm_up_s = 1200;
         options->end_s = 5400;

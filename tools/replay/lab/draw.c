@@ -22,6 +22,7 @@
 #define HARD_USERS_MAX    600 /* most of them may wait, and each that waits costs time */
 #define HARD_SECONDS_MAX  5400
 #define REAL_SHARE        0.35 /* of the harder loads have engines of real size */
+#define REAL_HOST_TOKENS  8740000
 
 /* These keep a varied load at about a second of CPU time, and its quantiles meaningful. */
 #define VARIED_USERS_MAX   300
@@ -282,7 +283,8 @@ static void draw_hard(struct gv_prng *prng, struct lab_options *options)
         begin_load(prng, is_real ? &long_family : draw_family(prng), options);
         options->agents.adapters = adapters;
         if (is_real) {
-            GV_ASSERT(lab_engine_named(has_host ? "h100-host" : "h100", options));
+            GV_ASSERT(lab_engine_named("moe", options));
+            options->host_tokens = has_host ? REAL_HOST_TOKENS : 0;
         } else {
             draw_engine(prng, options);
             double times = has_host ? scale(prng, (struct range){2, 6}) : 0;

@@ -527,8 +527,7 @@ bool lab_run_agents(const struct lab_options *options, const struct lab_contende
 bool lab_agents_named(const char *name, struct lab_options *options);
 void lab_agents_of_trace(const struct session_library *library, struct lab_options *options);
 
-/** The same file. Set the engines to a real one: "h100", "h100-host", or one of
- * mockworker/gpus.h. False: unknown name. */
+/** The same file. Set the engines to one of mockworker/gpus.h. False: unknown name. */
 bool lab_engine_named(const char *name, struct lab_options *options);
 
 /** profiles.c. Set what follows from the default flags of an engine of options->profile. */

@@ -221,9 +221,7 @@ static const struct flag flags[] = {
      .real = &given.pairs.transfer_per_s, .min = 1, .max = 1e12},
     {"--pd-skip-prefill-tokens N", "as the product", .u32 = &given.pairs.skip_tokens},
     {.name = "", .help = "An engine; the loads published and shared bring their own:"},
-    {"--engine NAME",
-     GPUS_NAMES ": vLLM as tools/h100 runs it. Or h100: moe with a constant prefill speed, and "
-                "h100-host with a host tier. The next flags change it",
+    {"--engine NAME", GPUS_NAMES ": vLLM as tools/h100 runs it. The next flags change it",
      .text = &engine_name},
     {"--profile A,...",
      "its kind, with that engine's default flags, as hybrid,external-store "
@@ -369,7 +367,7 @@ static void read_load(void)
         profile_read_flag(&given.profile, profile_list);
     }
     if (engine_name != NULL && !lab_engine_named(engine_name, &given)) {
-        flags_refuse("--engine takes h100, h100-host, " GPUS_NAMES "; not: %s", engine_name);
+        flags_refuse("--engine takes " GPUS_NAMES "; not: %s", engine_name);
     }
     if (profile_list != NULL) {
         lab_profile_set_defaults(&given);

@@ -137,7 +137,7 @@ void workload_apply(const struct workload *workload, struct lab_options *options
     if (workload->engine != NULL) {
         options->engine = *workload->engine;
     } else {
-        GV_ASSERT(lab_engine_named("h100", options));
+        GV_ASSERT(lab_engine_named("moe", options));
     }
     options->host_tokens = workload->host_tokens;
     options->engines = workload->engines;

@@ -17,7 +17,7 @@ struct workload {
     const char *name;
     enum workload_source source;
     bool has_raw_prompts;
-    const struct sched_limits *engine; /* NULL: h100 */
+    const struct sched_limits *engine; /* NULL: the calibrated moe */
     uint64_t host_tokens;
     uint32_t engines, routers;
     double seconds;
