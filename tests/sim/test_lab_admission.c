@@ -6,7 +6,6 @@
  * The load is `replay lab --agents coding`, of which about 30 users fit, for a shorter time and at
  * two routers.
  */
-#include "replay/lab/regret.h"
 #include "sim/lab_fixture.h"
 #include <math.h>
 
@@ -481,6 +480,7 @@ static void a_fresh_node_learns_a_slow_engine_while_it_thrashes(void)
 
 /* ---- drawn loads ---- */
 
+/* The mean time of a turn, over that with the best simple policy. */
 static double regret(void)
 {
     static const char *const simple[] = {"least_load@1", "cache_aware@1", "manual:min_load@1"};
@@ -508,7 +508,7 @@ static void the_default_is_near_the_best_simple_policy_on_drawn_loads(void)
                         options.end_s * options.routers <= 2500;
         if (is_quick && counts[fits] < SAMPLE_HALF) {
             counts[fits] += 1;
-            GV_ASSERT_THAT(regret(), <=, REGRET_NEAR);
+            GV_ASSERT_THAT(regret(), <=, 1.1);
         }
     }
 }

@@ -3,9 +3,7 @@
  * and the loads that are drawn from seeds. test_lab_admission.c judges the routers with them.
  */
 #include "replay/lab/agent_options.h"
-#include "replay/lab/regret.h"
 #include "sim/lab_fixture.h"
-#include <jansson.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -299,74 +297,6 @@ static void drawn_loads_cover_their_ranges_and_stay_within_them(void)
     GV_ASSERT_THAT(eight, >=, 2);
 }
 
-/* Round robin misses the cache more often with each further engine. */
-static const struct lab_options *options_of_seed(uint64_t seed)
-{
-    use_coding(4, 30);
-    options.engines = (uint32_t)seed;
-    options.contender_count = 3;
-    options.json = true;
-    (void)(lab_contender_parse("round_robin@1", &options.contenders[0]) &&
-           lab_contender_parse("random@1", &options.contenders[1]) &&
-           lab_contender_parse("manual:min_load@1", &options.contenders[2]));
-    return &options;
-}
-
-/* The seeds and regrets that ranking_run() prints, in their order. */
-static void run_regret(const struct ranking_plan *plan, int seeds[3], double regrets[3])
-{
-    FILE *printed = tmpfile();
-    CU_ASSERT_PTR_NOT_NULL_FATAL(printed);
-    (void)fflush(stdout);
-    int saved = dup(STDOUT_FILENO);
-    (void)dup2(fileno(printed), STDOUT_FILENO);
-    int code = ranking_run(plan, &regret_method);
-    (void)fflush(stdout);
-    (void)dup2(saved, STDOUT_FILENO);
-    (void)close(saved);
-    CU_ASSERT_EQUAL(code, 0);
-    rewind(printed);
-    for (size_t i = 0; i < 3; i++) {
-        json_t *row = json_loadf(printed, JSON_DISABLE_EOF_CHECK, NULL);
-        CU_ASSERT_EQUAL(json_unpack(row, "{s:i,s:f}", "seed", &seeds[i], "regret", &regrets[i]), 0);
-        json_decref(row);
-    }
-    (void)fclose(printed);
-}
-
-static void regret_is_listed_worst_first_whatever_the_jobs_and_what_was_kept(void)
-{
-    char name[] = "/tmp/grapevine-kept-XXXXXX";
-    (void)close(mkstemp(name));
-    struct ranking_plan plan = {
-        .first_seed = 1, .load_count = 3, .run_count = 1, .options_of = options_of_seed};
-    for (plan.jobs = 1; plan.jobs <= 3; plan.jobs++) {
-        int seeds[3] = {0};
-        double regrets[3] = {0};
-        plan.kept_file = plan.jobs > 1 ? name : NULL;
-        run_regret(&plan, seeds, regrets);
-        GV_ASSERT_THAT(regrets[0], >, regrets[1]);
-        GV_ASSERT_THAT(regrets[1], >, regrets[2]);
-        /* one engine leaves no choice */
-        CU_ASSERT_EQUAL(seeds[2], 1);
-        CU_ASSERT_EQUAL(regrets[2], 1);
-        (void)options_of_seed((uint64_t)seeds[0]);
-        struct lab_result own = run_contender("round_robin@1");
-        struct lab_result best = run_contender("manual:min_load@1");
-        CU_ASSERT_DOUBLE_EQUAL(regrets[0], lab_turn_s(&own) / lab_turn_s(&best), 1e-4);
-    }
-    char line[1024];
-    uint32_t lines = 0;
-    FILE *kept = fopen(name, "r");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(kept);
-    while (fgets(line, sizeof line, kept) != NULL) {
-        lines += 1;
-    }
-    CU_ASSERT_EQUAL(lines, 3 * 2); /* the last run has added none */
-    (void)fclose(kept);
-    (void)unlink(name);
-}
-
 /* ---- flags ---- */
 
 static void distributions_tenants_and_contenders_are_parsed(void)
@@ -418,5 +348,4 @@ GV_SUITE("sim/lab_agents",
          GV_CASE(a_host_tier_keeps_what_the_device_has_evicted),
          GV_CASE(one_seed_gives_one_run_of_agents_that_wait),
          GV_CASE(drawn_loads_cover_their_ranges_and_stay_within_them),
-         GV_CASE(regret_is_listed_worst_first_whatever_the_jobs_and_what_was_kept),
          GV_CASE(distributions_tenants_and_contenders_are_parsed))

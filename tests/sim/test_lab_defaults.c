@@ -4,8 +4,11 @@
  */
 #include "sim/lab_command.h"
 #include "support/suite.h"
+#include <math.h>
 
-#define SEEDS 3
+#define SEEDS       3
+#define LITTLE_GAIN 1.1
+#define TINY        1e-3 /* stands for 0 in a quotient */
 
 /* An engine like Qwen3-32B on two H100. */
 #define QWEN                                                                                       \
@@ -40,17 +43,61 @@ static double rate_of(const char *flags, const char *contender, int seed)
     return printed_number("turns_per_minute");
 }
 
-/* By the judge's rule (judge.h) against --admission off, which holds up to 1. */
-static double excess_of(const char *flags, int seed)
+static json_t *result_of(const char *flags, const char *contender, int seed)
 {
     char last[128];
-    (void)snprintf(last, sizeof last,
-                   "--judge %d-%d --routers %d --contenders prefix_cost,prefix_cost/off --json",
-                   seed, seed, 1 + (seed - 1) % SEEDS);
+    (void)snprintf(last, sizeof last, "--contenders %s --seed %d --routers %d --json", contender,
+                   seed, 1 + (seed - 1) % SEEDS);
     CU_ASSERT_EQUAL_FATAL(lab(flags, last), 0);
-    double excess = printed_number("excess");
-    printf("\n    %s %s: %.2f ", flags, last, excess);
-    GV_ASSERT_THAT(excess, >, 0);
+    json_t *json = json_loads(printed, 0, NULL);
+    json_t *of_trace = json_array_get(json_object_get(json, "results"), 0);
+    json_t *result = json_incref(of_trace != NULL ? of_trace : json);
+    json_decref(json);
+    return result;
+}
+
+static double figure(const json_t *result, const char *name)
+{
+    const json_t *number = json_object_get(result, name);
+    CU_ASSERT(json_is_number(number));
+    return json_number_value(number);
+}
+
+static double gain_of(const json_t *with, const json_t *without)
+{
+    return fmax(TINY, figure(with, "turns_per_minute")) /
+           fmax(TINY, figure(without, "turns_per_minute"));
+}
+
+/* Throughput and TTFT count together, since either can be bought with the other. */
+static double window_excess(const json_t *with, const json_t *without)
+{
+    static const char *const ttfts[] = {"ttft_s_p50", "ttft_s_p99"};
+    double gain = gain_of(with, without);
+    double excess = 0.97 / gain;
+    for (size_t i = 0; gain < LITTLE_GAIN && i < 2; i++) {
+        excess = fmax(excess, figure(with, ttfts[i]) / (1.25 * figure(without, ttfts[i]) + 1));
+    }
+    return excess;
+}
+
+/* The largest factor by which a figure exceeds what --admission off allows it. Where admission
+ * gains little, the first minutes count too, and the longest wait has a narrower limit. */
+static double excess_of(const char *flags, int seed)
+{
+    json_t *with = result_of(flags, "prefix_cost", seed);
+    json_t *without = result_of(flags, "prefix_cost/off", seed);
+    double excess = window_excess(with, without);
+    double allowed_s = 5 * figure(without, "longest_wait_s");
+    if (gain_of(with, without) < LITTLE_GAIN) {
+        excess = fmax(excess, window_excess(json_object_get(with, "fresh"),
+                                            json_object_get(without, "fresh")));
+        allowed_s = 3 * figure(without, "longest_wait_s") + 5;
+    }
+    excess = fmax(excess, figure(with, "longest_wait_s") / fmax(TINY, allowed_s));
+    printf("\n    %s --seed %d: %.2f ", flags, seed, excess);
+    json_decref(with);
+    json_decref(without);
     return excess;
 }
 

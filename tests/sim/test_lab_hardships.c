@@ -1,9 +1,8 @@
 /*
  * test_lab_hardships.c - what makes a load of the laboratory harder: unstreamed answers, impatient
- * clients, stray misses, adapters and fresh routers; the drawn loads that have them, and their
- * judge. These cases test the yardstick, so none depends on how well admission does.
+ * clients, stray misses, adapters and fresh routers, and the drawn loads that have them.
+ * These cases test the yardstick, so none depends on how well admission does.
  */
-#include "replay/lab/judge.h"
 #include "replay/lab/routers.h"
 #include "sim/lab_fixture.h"
 #include <math.h>
@@ -260,21 +259,6 @@ static void harder_drawn_loads_have_each_hardship_and_leave_none_behind(void)
     }
 }
 
-static bool breaks_rule(double turns_per_minute, double longest_wait_s)
-{
-    const struct figures without = {.steady.turns_per_minute = 100, .longest_wait_s = 10};
-    const struct figures with = {.steady.turns_per_minute = turns_per_minute,
-                                 .longest_wait_s = longest_wait_s};
-    return judge_compare(&with, &without, JUDGE_OFF).excess > 1;
-}
-
-static void the_judge_allows_a_longer_wait_only_where_admission_gains(void)
-{
-    CU_ASSERT(!breaks_rule(97.1, 10) && breaks_rule(96.9, 10));
-    CU_ASSERT(!breaks_rule(109, 35) && breaks_rule(109, 35.1));
-    CU_ASSERT(!breaks_rule(111, 50) && breaks_rule(111, 50.1));
-}
-
 GV_SUITE("sim/lab_hardships", GV_CASE(a_named_engine_has_its_size_and_gives_a_trace_a_longer_run),
          GV_CASE(an_engine_counts_a_prompt_once_when_it_admits_it),
          GV_CASE(stray_misses_lose_histories_from_all_tiers_but_not_the_system_prompt),
@@ -286,5 +270,4 @@ GV_SUITE("sim/lab_hardships", GV_CASE(a_named_engine_has_its_size_and_gives_a_tr
          GV_CASE(clients_also_give_up_requests_that_wait_in_routers_which_come_and_go),
          GV_CASE(fresh_routers_have_forgotten_the_sessions_and_lose_no_request),
          GV_CASE(requests_that_look_less_often_finish_about_as_many_turns),
-         GV_CASE(harder_drawn_loads_have_each_hardship_and_leave_none_behind),
-         GV_CASE(the_judge_allows_a_longer_wait_only_where_admission_gains))
+         GV_CASE(harder_drawn_loads_have_each_hardship_and_leave_none_behind))

@@ -175,14 +175,14 @@ static void a_profile_sets_default_flags_which_others_override(void)
                 {"--knowledge answers --block-tokens 528 --profile ranks,hybrid", 0,
                  "hybrid,ranks --knowledge answers --block-tokens 528"},
                 {"--profile llama", 0, "llama --knowledge answers --told 4"},
-                {"--profile llama", 0, "slots 4,"},
-                {"--slots 1 --profile llama", 0, "slots 1,"},
+                {"--profile llama", 0, " 4 slots,"},
+                {"--slots 1 --profile llama", 0, " 1 slots,"},
                 {"--profile hybrid,", 2, "takes some of dense,hybrid,"},
                 {"--profile llama,ranks", 2, "neither ranks"},
                 {"--profile ranks --rank-routing off --no-lockstep", 0,
                  " --no-lockstep --rank-routing off"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        CU_ASSERT_EQUAL(lab("--agents coding --seconds 2 --judge 1-1", rows[i].flags),
+        CU_ASSERT_EQUAL(lab("--agents coding --seconds 2 --contenders random", rows[i].flags),
                         rows[i].code);
         GV_ASSERT_CONTAINS(printed, rows[i].text);
     }

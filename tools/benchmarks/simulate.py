@@ -98,26 +98,22 @@ def workloads(
     flags: str = "",
 ) -> None:
     """Models of the public workloads at shares of their saturation, by default, without admission and with the best
-    simple policy. Tune only on seeds below 1000. --keep saves the results of the simple policies for later runs."""
+    simple policy. Tune only on seeds below 1000. --keep saves the search for saturation for later runs."""
     rows = []
     with tempfile.TemporaryDirectory() as folder:
-        common = ("--contenders", CONTENDERS, "--judge", f"{seed}-{seed}", "--keep", keep or Path(folder) / "kept")
         for name, words in choose(WORKLOADS, loads, traces, flags).items():
+            load = ("--workload", name, "--seed", seed, "--keep", keep or Path(folder) / "kept", *words)
+            # Only the table states the saturation, in its first line.
+            found = output_of(REPLAY, "lab", *load, "--saturation", 0.1, "--contenders", "round_robin@1")
+            _, flag, saturation = found.splitlines()[0].split()
             for level in levels:
-                (row,) = simulate("--workload", name, *common, "--saturation", level, *words)
-                load = f"{row['intensity']:.3g} {UNITS[row['intensity_flag']]}"
-                broken = ", ".join(
-                    f"{part} ({of})"
-                    for of in ("off", "best")
-                    for part, excess in row[f"against_{of}"].items()
-                    if excess > 1
-                )
-                names = {"with": "default", "without": "admission off", "of_best": row["best"].split("@")[0]}
-                for which, policy in names.items():
-                    cells = "{turns_per_minute:,.0f} {ttft_s_p50:.2f} {ttft_s_p99:.1f}".format_map(row[which]).split()
-                    rows.append((name, level, load, policy, *cells, broken if which == "with" else ""))
-    heads = ("workload", "of saturation", "load", "policy", "turns/min", "TTFT p50, s", "TTFT p99, s", "breaks")
-    print_table(heads, rows)
+                default, off, *simple = simulate(*load, "--contenders", CONTENDERS, "--saturation", level)
+                best = min(simple, key=lambda result: result["turn_s_mean"])
+                intensity = f"{level * float(saturation):.3g} {UNITS[flag]}"
+                for policy, of in (("default", default), ("admission off", off), (best["contender"], best)):
+                    cells = "{turns_per_minute:,.0f} {ttft_s_p50:.2f} {ttft_s_p99:.1f}".format_map(of).split()
+                    rows.append((name, level, intensity, policy.split("@")[0], *cells))
+    print_table(("workload", "of saturation", "load", "policy", "turns/min", "TTFT p50, s", "TTFT p99, s"), rows)
 
 
 def report_causes(loads: dict[str, list[str]], jobs: int) -> None:

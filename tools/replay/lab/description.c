@@ -2,9 +2,7 @@
 #include "description.h"
 #include <stdio.h>
 
-/* Add a line with the flags that make a load harder, if it has any. */
-static void describe_hardships(const struct lab_options *options, const char *indent,
-                               char text[DESCRIPTION_BYTES])
+void description_add_flags(const struct lab_options *options, char text[DESCRIPTION_BYTES])
 {
     static const char *const pacings[] = {"", " --pacing interval", " --pacing overlap"};
     const struct lab_agents *agents = &options->agents;
@@ -69,12 +67,11 @@ static void describe_hardships(const struct lab_options *options, const char *in
     }
     if (line[0] != '\0') {
         size_t len = strlen(text);
-        (void)snprintf(text + len, DESCRIPTION_BYTES - len, "%swith%s\n", indent, line);
+        (void)snprintf(text + len, DESCRIPTION_BYTES - len, "with       %s\n", line);
     }
 }
 
-static void describe_agents(const struct lab_options *options, const char *indent,
-                            char text[DESCRIPTION_BYTES])
+static void describe_agents(const struct lab_options *options, char text[DESCRIPTION_BYTES])
 {
     const struct lab_agents *agents = &options->agents;
     const struct session_shape *shape = &agents->source.shape;
@@ -87,31 +84,29 @@ static void describe_agents(const struct lab_options *options, const char *inden
     }
     (void)snprintf(
         text, DESCRIPTION_BYTES,
-        "%s%s, %s loop: %u users fill %.2f of %u engines (%s) behind %u routers, %.0f to %.0f s\n"
-        "%sshared %u x %u, first %s, growth %s, answers %s, pauses %s s, turns %s\n"
-        "%smemory %llu, prefill %.0f/s%s, batch %u, slots %u, iteration %g + %g ms + %.2g us\n",
-        indent, agents->name, agents->visitors_per_s > 0 ? "open" : "closed", agents->users,
+        "%s, %s loop: %u users fill %.2f of %u engines (%s) behind %u routers, %.0f to %.0f s\n"
+        "shared %u x %u, first %s, growth %s, answers %s, pauses %s s, turns %s\n"
+        "memory %llu, prefill %.0f/s%s, batch %u, slots %u, iteration %g + %g ms + %.2g us\n",
+        agents->name, agents->visitors_per_s > 0 ? "open" : "closed", agents->users,
         agents->users / lab_agents_that_fit(options), options->engines,
         lab_situation_name(options->situation), options->routers, agents->warm_up_s, options->end_s,
-        indent, shape->shared_count, shape->shared_tokens, words[0], words[1], words[2], words[3],
-        words[4], indent, (unsigned long long)engine->memory_tokens,
-        1e6 / engine->prefill_us_per_token, engine->prefill_first ? " first" : "",
-        engine->max_batched_tokens, engine->max_running, engine->step_us / 1000,
-        engine->per_running_us / 1000, engine->context_us_per_token);
+        shape->shared_count, shape->shared_tokens, words[0], words[1], words[2], words[3], words[4],
+        (unsigned long long)engine->memory_tokens, 1e6 / engine->prefill_us_per_token,
+        engine->prefill_first ? " first" : "", engine->max_batched_tokens, engine->max_running,
+        engine->step_us / 1000, engine->per_running_us / 1000, engine->context_us_per_token);
 }
 
-void description_write(const struct lab_options *options, const char *indent,
-                       char text[DESCRIPTION_BYTES])
+static void describe(const struct lab_options *options, char text[DESCRIPTION_BYTES])
 {
     if (options->agents.name != NULL) {
-        describe_agents(options, indent, text);
+        describe_agents(options, text);
     } else {
         (void)snprintf(text, DESCRIPTION_BYTES,
-                       "%s%s at speed %g: %u engines (%s) behind %u routers\n", indent,
+                       "%s at speed %g: %u engines (%s) behind %u routers\n",
                        options->trace.trace_file, options->trace.speed, options->engines,
                        lab_situation_name(options->situation), options->routers);
     }
-    describe_hardships(options, indent, text);
+    description_add_flags(options, text);
 }
 
 /* The numbers are those that the text rounds or leaves out. */
@@ -160,7 +155,7 @@ uint64_t description_key(const struct lab_options *options, const struct lab_con
                                  policy->balance_abs_threshold,
                                  policy->balance_rel_threshold};
     char text[DESCRIPTION_BYTES];
-    description_write(options, "", text);
+    describe(options, text);
     const struct gv_slice parts[] = {gv_slice_text(text),
                                      gv_slice_text(contender->name),
                                      gv_slice_of(of_agents, sizeof of_agents),

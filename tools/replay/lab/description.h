@@ -8,9 +8,8 @@
 
 #define DESCRIPTION_BYTES 2048
 
-/** Write lines that begin with `indent`. */
-void description_write(const struct lab_options *options, const char *indent,
-                       char text[DESCRIPTION_BYTES]);
+/** Append a line with the flags that make a load harder, if it has any. */
+void description_add_flags(const struct lab_options *options, char text[DESCRIPTION_BYTES]);
 
 /** A hash of what flags can change about a run. A file counts by its name. */
 uint64_t description_key(const struct lab_options *options, const struct lab_contender *contender);

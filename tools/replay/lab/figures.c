@@ -27,9 +27,6 @@ struct figures figures_of(const struct lab_result *result)
                             .longest_wait_s = (double)result->turns.longest_wait_us / 1e6,
                             .hit_rate = lab_hit_rate(result),
                             .held = lab_held_share(result),
-                            .least_share = result->least_requests,
-                            .most_share = result->most_requests,
-                            .failed = (double)result->failed,
                             .failed_sessions = (double)result->turns.failed_sessions,
                             .emptied = (double)result->emptied,
                             .moves = (double)result->moves.count,
@@ -119,39 +116,6 @@ bool figures_measure(const struct lab_options *options, const struct lab_contend
     }
     *figures = figures_of(&result);
     return kept_file == NULL || keep(kept_file, key, figures);
-}
-
-static int by_value(const void *a, const void *b)
-{
-    double x = *(const double *)a;
-    double y = *(const double *)b;
-    return (x > y) - (x < y);
-}
-
-bool figures_measure_median(const struct lab_options *options,
-                            const struct lab_contender *contender, const char *kept_file,
-                            uint32_t run_count, struct figures *figures)
-{
-    GV_ASSERT(run_count > 0 && run_count <= FIGURES_RUNS_MAX);
-    double by_figure[FIGURE_COUNT][FIGURES_RUNS_MAX];
-    double values[FIGURE_COUNT];
-    struct lab_options varied = *options;
-    for (uint32_t number = 0; number < run_count; number++) {
-        varied.trace.seed = options->trace.seed + ((uint64_t)number << 32);
-        if (!figures_measure(&varied, contender, kept_file, figures)) {
-            return false;
-        }
-        memcpy(values, figures, sizeof values);
-        for (size_t i = 0; i < FIGURE_COUNT; i++) {
-            by_figure[i][number] = values[i];
-        }
-    }
-    for (size_t i = 0; i < FIGURE_COUNT; i++) {
-        qsort(by_figure[i], run_count, sizeof(double), by_value);
-        values[i] = (by_figure[i][(run_count - 1) / 2] + by_figure[i][run_count / 2]) / 2;
-    }
-    memcpy(figures, values, sizeof values);
-    return true;
 }
 
 static json_t *window_json(const struct window_figures *window)

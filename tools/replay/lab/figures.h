@@ -1,6 +1,6 @@
 /*
  * figures.h - the few numbers of a run by which contenders are compared. They are small enough to
- * pass between processes, and to be kept in a file (--keep).
+ * be kept in a file (--keep).
  */
 #ifndef REPLAY_LAB_FIGURES_H
 #define REPLAY_LAB_FIGURES_H
@@ -17,8 +17,8 @@ struct window_figures {
 struct figures {
     double turn_s;
     struct window_figures steady, fresh;
-    double longest_wait_s, hit_rate, held, least_share, most_share;
-    double failed, failed_sessions, emptied;
+    double longest_wait_s, hit_rate, held;
+    double failed_sessions, emptied;
     double moves, moves_back, added_share;
 };
 
@@ -28,14 +28,6 @@ struct figures figures_of(const struct lab_result *result);
  * not NULL, they are added to it. False: a message was printed. */
 bool figures_measure(const struct lab_options *options, const struct lab_contender *contender,
                      const char *kept_file, struct figures *figures);
-
-#define FIGURES_RUNS_MAX 99
-
-/** Like figures_measure(), but each figure is the median of `run_count` runs. These differ in the
- * seed of their requests, and the first has that of `options`. */
-bool figures_measure_median(const struct lab_options *options,
-                            const struct lab_contender *contender, const char *kept_file,
-                            uint32_t run_count, struct figures *figures);
 
 /** A new object. */
 json_t *figures_json(const struct figures *figures);

@@ -11,7 +11,7 @@
  *     lab_load         what clients send: loads.c, synthetic.c, or a trace file
  *     lab_agents       or agents, which play sessions (sessions.h); draw.c draws such loads
  *     workload_apply   the public workloads (workloads.h)
- *     ranking_run      many seeds, by regret.h or judge.h; capacity.h searches over intensities
+ *     capacity_find    searches over the intensity of a load (capacity.h)
  *     lab_run          one run: arrivals, engines and situations in the order of time (run.h)
  *     lab_router_ops   what a run asks of the routers: grapevine.c, or a test that records it
  */

@@ -4,9 +4,7 @@
 #include "agent_options.h"
 #include "capacity.h"
 #include "common/flags.h"
-#include "judge.h"
 #include "pairs.h"
-#include "regret.h"
 #include "workloads.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,9 +16,12 @@ static const char usual_contenders[] =
     "prefix_hash:32,consistent_hashing,cache_aware,prefix_cost";
 static const char agents_contenders[] =
     "prefix_cost,prefix_cost/off,least_load,cache_aware,manual:min_load";
+/* The simple policies of these have one router, which knows all loads at once. */
+static const char workload_contenders[] =
+    "prefix_cost,prefix_cost/off,round_robin@1,least_load@1,cache_aware@1";
+static const char drawn_contenders[] = "prefix_cost,least_load@1,cache_aware@1,manual:min_load@1";
 
-static const char *regret_seeds, *judged_seeds;
-static struct ranking_plan ranking = {.jobs = 1, .run_count = 1, .listed_count = 20};
+static const char *kept_file;
 static double memory_times = 1;
 static double saturation_times, ttft_limit_s;
 static double saturation; /* 0 until it is found */
@@ -188,27 +189,13 @@ static const struct flag flags[] = {
      .text = &workload_name},
     {"--saturation X",
      "set --users, --visitors, --rate or --speed to X times that at which simple policies reach "
-     "their peak throughput; --keep saves the search",
+     "their peak throughput",
      .real = &saturation_times, .min = 0.01, .max = 100},
     {"--ttft-limit-s N", "find how much of it each contender carries within this TTFT p99",
      .real = &ttft_limit_s, .min = 1e-3, .max = 1e6},
-    {.name = "",
-     .help = "Many seeds. Each draws a load, unless one is named; other flags change it:"},
-    {"--regret FIRST-LAST",
-     "for these seeds, the first contender's mean time of a turn over the least of the others', "
-     "worst first",
-     .text = &regret_seeds},
-    {"--judge FIRST-LAST",
-     "or the first contender against the second (no admission) and the best of the others, by "
-     "turns, TTFT and the longest wait. Seeds from 2000 on draw harder loads, from 10000 on "
-     "more varied ones, and from 100000 on ones with engine profiles",
-     .text = &judged_seeds},
-    {"--runs N", "of each load, with other requests; the median of each figure counts (1)",
-     .u32 = &ranking.run_count, .min = 1, .max = FIGURES_RUNS_MAX},
-    {"--worst N", "loads that the table lists (20)", .u32 = &ranking.listed_count},
-    {"--jobs N", "processes (1)", .u32 = &ranking.jobs, .min = 1, .max = RANKING_JOBS_MAX},
-    {"--keep FILE", "of the other policies' results, which later runs use instead of theirs",
-     .text = &ranking.kept_file},
+    {"--keep FILE",
+     "the runs of the search for --saturation, so that later searches need not repeat them",
+     .text = &kept_file},
     {.name = "", .help = "The cluster:"},
     {"--routers N", "1 to 16 (8)", .u32 = &given.routers, .min = 1, .max = LAB_ROUTERS_MAX},
     {"--engines N", "1 to 1000 (16)", .u32 = &given.engines, .min = 1, .max = LAB_FLEET_MAX},
@@ -411,21 +398,20 @@ static const char *contenders_of_load(void)
     if (contenders != NULL) {
         return contenders;
     }
-    if (judged_seeds != NULL || regret_seeds != NULL || workload != NULL || ttft_limit_s > 0) {
-        return regret_seeds == NULL ? JUDGE_CONTENDERS : REGRET_CONTENDERS;
+    if (workload != NULL || ttft_limit_s > 0) {
+        return workload_contenders;
     }
     if (agent_flags.name == NULL) {
         return usual_contenders;
     }
-    return strcmp(agent_flags.name, AGENTS_DRAWN) == 0 ? REGRET_CONTENDERS : agents_contenders;
+    return strcmp(agent_flags.name, AGENTS_DRAWN) == 0 ? drawn_contenders : agents_contenders;
 }
 
-static const struct lab_options *options_of_seed(uint64_t seed)
+/* The load with one number of users, and at its multiple of the saturation once that is known. */
+static const struct lab_options *read_for_search(void)
 {
     given = without_load;
-    given.trace.seed = seed;
     read_load();
-    given.trace.seed = seed;
     if (agent_flags.name != NULL) {
         agent_flags_set_users(&agent_flags, &given);
     }
@@ -434,35 +420,6 @@ static const struct lab_options *options_of_seed(uint64_t seed)
         capacity_set_intensity(&given, saturation_times * saturation);
     }
     return &given;
-}
-
-static bool draws_loads(void)
-{
-    return agent_flags.name != NULL ? strcmp(agent_flags.name, AGENTS_DRAWN) == 0
-                                    : given.trace.trace_file == NULL;
-}
-
-static int run_ranking(const char *flag, const char *seeds, const struct ranking_method *method)
-{
-    struct gv_slice text = gv_slice_text(seeds);
-    size_t len = strcspn(seeds, "-");
-    uint64_t last;
-    if (len == text.len || !gv_slice_to_u64(gv_slice_of(text.data, len), &ranking.first_seed) ||
-        !gv_slice_to_u64(gv_slice_text(seeds + len + 1), &last) || last < ranking.first_seed ||
-        last - ranking.first_seed >= RANKING_LOADS_MAX) {
-        flags_refuse("%s takes up to %d seeds, as 1-200; not: %s", flag, RANKING_LOADS_MAX, seeds);
-    }
-    ranking.is_drawn = draws_loads();
-    agent_flags.name = ranking.is_drawn ? AGENTS_DRAWN : agent_flags.name;
-    if (ranking.is_drawn && (agent_flags.users != NULL || agent_flags.fill != NULL)) {
-        flags_refuse("%s draws the number of users", flag);
-    }
-    ranking.load_count = (uint32_t)(last - ranking.first_seed) + 1;
-    ranking.options_of = options_of_seed;
-    if (options_of_seed(ranking.first_seed)->contender_count < 2) {
-        flags_refuse("--regret and --judge need at least two --contenders");
-    }
-    return ranking_run(&ranking, method);
 }
 
 static bool run_all(const struct lab_options *options, const struct corpus *corpus,
@@ -512,17 +469,14 @@ static void find_workload(void)
 
 static void check_combination(void)
 {
-    int loads = (given.trace.trace_file != NULL) + (agent_flags.name != NULL);
-    int rankings = (regret_seeds != NULL) + (judged_seeds != NULL);
-    if (loads > 1 || loads + rankings == 0) {
-        flags_refuse("one of --trace, --agents, --workload, --regret and --judge is needed");
+    if ((given.trace.trace_file != NULL) == (agent_flags.name != NULL)) {
+        flags_refuse("one of --trace, --agents and --workload is needed");
     }
-    if (rankings + (ttft_limit_s > 0) + (given.fleet.most > 0 || given.overflow.after_ms > 0) > 1) {
-        flags_refuse(
-            "give only one of --regret, --judge, --ttft-limit-s, --fleet and --overflow-ms");
+    if (ttft_limit_s > 0 && (given.fleet.most > 0 || given.overflow.after_ms > 0)) {
+        flags_refuse("--ttft-limit-s takes no --fleet or --overflow-ms");
     }
-    if (saturation_times > 0 && rankings > 0 && draws_loads()) {
-        flags_refuse("--saturation needs one load, but each seed draws another");
+    if (given.agents.sessions > 0 && (ttft_limit_s > 0 || saturation_times > 0)) {
+        flags_refuse("a search needs a steady load, so it takes no --sessions");
     }
     if ((given.fleet.resize_to > 0 || given.fleet.roll_s > 0) && given.trace.trace_file != NULL) {
         flags_refuse("--roll-s or --resize-to needs --agents");
@@ -552,25 +506,18 @@ static void check_combination(void)
 static int run(void)
 {
     static struct lab_result results[LAB_CONTENDERS_MAX];
-    uint64_t seed = given.trace.seed;
     if (saturation_times > 0 &&
-        !capacity_find_saturation(options_of_seed(seed), ranking.kept_file, &saturation)) {
+        !capacity_find_saturation(read_for_search(), kept_file, &saturation)) {
         return 2;
     }
     if (saturation > 0 && !given.json) {
         (void)printf("saturation  %s %g\n", capacity_flag(&given), saturation);
     }
-    if (regret_seeds != NULL) {
-        return run_ranking("--regret", regret_seeds, &regret_method);
-    }
-    if (judged_seeds != NULL) {
-        return run_ranking("--judge", judged_seeds, &judge_method);
-    }
     if (ttft_limit_s > 0) {
-        return capacity_report(options_of_seed(seed), ttft_limit_s);
+        return capacity_report(read_for_search(), ttft_limit_s);
     }
     if (saturation > 0) {
-        (void)options_of_seed(seed);
+        (void)read_for_search();
         agent_flags.users = agent_flags.fill = NULL; /* they said where the search begins */
     } else {
         read_load();

@@ -2,6 +2,7 @@
  * report_agents.c - prints the results of a load of agents: as rows of a table, or as a line of
  * JSON for each contender.
  */
+#include "description.h"
 #include "figures.h"
 #include <jansson.h>
 #include <math.h>
@@ -73,7 +74,9 @@ static void print_head(const struct lab_options *options)
                      options->pairs.prefill_engines,
                      options->pairs.dispatch == LAB_SEQUENTIAL ? "sequential" : "concurrent");
     }
-    (void)printf("situation   %s\n\n", lab_situation_name(options->situation));
+    char flags[DESCRIPTION_BYTES] = "";
+    description_add_flags(options, flags);
+    (void)printf("%ssituation   %s\n\n", flags, lab_situation_name(options->situation));
     (void)printf("%31s %8s %6s %7s  %-22s %-14s\n", "", "turns a", "cached", "a turn,",
                  "first token, s", agents->chats_per_s > 0 ? " of chats, s" : "");
     (void)printf("%5s  %-21s %2s %8s %6s %7s  %6s %6s %7s  ", "users", "contender", "n", "minute",

@@ -42,8 +42,6 @@
  * what the worker held. If many recently sent prompts in a row come back without any cached token,
  * prefix caching is taken to be off.
  *
- * tools/replay/rules.md lists the rules and constants, and how to measure their gains.
- *
  * Pure: the time is an argument. One thread.
  */
 #ifndef GV_ROUTING_ESTIMATOR_H

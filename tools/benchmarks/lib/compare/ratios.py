@@ -12,7 +12,7 @@ T_QUANTILES = (12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262)
 TINY = 1e-3  # stands for 0 in a ratio
 # Among dozens of loads some intervals miss by chance, so a single load has the wider tolerance.
 LOAD_THROUGHPUT_MIN, GROUP_THROUGHPUT_MIN = 0.95, 0.97
-# As in the judge's rule, a gain of a tenth in throughput may cost TTFT.
+# A gain of a tenth in throughput may cost TTFT.
 TTFT_FACTOR, TTFT_SLACK_S, LITTLE_GAIN = 1.25, 1, 1.1
 
 Pairs = list[list[tuple[Figures, Figures]]]  # by load and seed: our figures, and the other side's

@@ -1,43 +1,14 @@
 /*
- * test_lab_judge.c - the judge's rule, the searches for saturation and for a TTFT limit, the named
+ * test_lab_searches.c - the searches for saturation and for a TTFT limit, the named
  * workloads, and their command lines. No case depends on how well the default policy does.
  */
 #include "replay/lab/capacity.h"
-#include "replay/lab/judge.h"
 #include "sim/lab_command.h"
 #include "sim/lab_fixture.h"
 #include <stdlib.h>
 #include <unistd.h>
 
 #define SMALL "--agents coding --routers 1 --users 4 --seconds 20 "
-
-static const struct figures other = {
-    .steady = {100, 4, 8}, .fresh = {100, 4, 8}, .longest_wait_s = 10};
-
-static void each_part_of_the_rule_breaks_just_beyond_its_limit(void)
-{
-    struct figures own;
-    const struct {
-        double *figure;
-        double within, beyond;
-    } parts[JUDGE_PART_COUNT] = {{&own.steady.turns_per_minute, 97.1, 96.9},
-                                 {&own.steady.ttft_p50_s, 6, 6.1},
-                                 {&own.steady.ttft_p99_s, 11, 11.1},
-                                 {&own.fresh.turns_per_minute, 97.1, 96.9},
-                                 {&own.fresh.ttft_p50_s, 6, 6.1},
-                                 {&own.fresh.ttft_p99_s, 11, 11.1},
-                                 {&own.longest_wait_s, 35, 35.1}};
-    for (uint32_t i = 0; i < JUDGE_PART_COUNT; i++) {
-        own = other;
-        *parts[i].figure = parts[i].within;
-        GV_ASSERT_THAT(judge_compare(&own, &other, JUDGE_OFF).excess, <=, 1);
-        *parts[i].figure = parts[i].beyond;
-        GV_ASSERT_THAT(judge_compare(&own, &other, JUDGE_OFF).parts[i], >, 1);
-        CU_ASSERT_EQUAL(judge_compare(&own, &other, JUDGE_BEST).excess > 1, i != JUDGE_LONGEST);
-        own.steady.turns_per_minute = 111;
-        GV_ASSERT_THAT(judge_compare(&own, &other, JUDGE_OFF).excess, <=, 1);
-    }
-}
 
 /* Each engine runs four requests at once, which take 1 s each. */
 static void use_slots(uint32_t engines, uint32_t users)
@@ -102,64 +73,42 @@ static uint32_t count_lines(const char *name)
     return count;
 }
 
-static void the_judge_keeps_only_the_simple_policies_and_only_for_the_same_load(void)
+#define FEW_SLOTS                                                                                  \
+    "--workload prefix-repetition --engines 1 --slots 2 --visitors 2 --seconds 60 --contenders "   \
+    "random@1 "
+
+static void a_search_keeps_its_runs_but_only_for_the_same_load(void)
 {
     static char first[sizeof printed];
     char name[] = "/tmp/grapevine-kept-XXXXXX";
     (void)close(mkstemp(name));
-    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-2 --json --keep", name), 0);
+    CU_ASSERT_EQUAL(lab(FEW_SLOTS "--saturation 1 --keep", name), 0);
     memcpy(first, printed, sizeof first);
-    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-2 --json --jobs 2 --keep", name), 0);
+    uint32_t count = count_lines(name);
+    GV_ASSERT_THAT(count, >, 0);
+    CU_ASSERT_EQUAL(lab(FEW_SLOTS "--saturation 1 --keep", name), 0);
     CU_ASSERT_STRING_EQUAL(printed, first);
-    CU_ASSERT_EQUAL(count_lines(name), 2 * 3);
-    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-1 --raw --keep", name), 0);
-    CU_ASSERT_EQUAL(count_lines(name), 3 * 3);
+    CU_ASSERT_EQUAL(count_lines(name), count);
+    CU_ASSERT_EQUAL(lab(FEW_SLOTS "--saturation 1 --slots 3 --keep", name), 0);
+    GV_ASSERT_THAT(count_lines(name), >, count);
     (void)unlink(name);
 }
 
-static double turn_of_runs(const char *last)
+static double number_behind(const char *text)
 {
-    CU_ASSERT_EQUAL(lab(SMALL "--json --contenders random,random", last), 0);
-    json_t *json = json_loads(printed, JSON_DISABLE_EOF_CHECK, NULL);
-    double turn_s =
-        json_number_value(json_object_get(json_object_get(json, "with"), "turn_s_mean"));
-    json_decref(json);
-    return turn_s;
-}
-
-/* The seeds of further runs are 2^32 apart. */
-static void several_runs_count_by_their_median(void)
-{
-    double a = turn_of_runs("--judge 1-1");
-    double b = turn_of_runs("--judge 4294967297-4294967297");
-    double c = turn_of_runs("--judge 8589934593-8589934593");
-    CU_ASSERT_NOT_EQUAL(a, b);
-    CU_ASSERT_NOT_EQUAL(b, c);
-    CU_ASSERT_NOT_EQUAL(a, c);
-    CU_ASSERT_DOUBLE_EQUAL(turn_of_runs("--judge 1-1 --runs 2"), (a + b) / 2, a * 1e-5);
-    CU_ASSERT_EQUAL(turn_of_runs("--judge 1-1 --runs 3"), fmax(fmin(a, b), fmin(fmax(a, b), c)));
-}
-
-static void the_judge_names_the_rival_with_the_shortest_turns(void)
-{
-    CU_ASSERT_EQUAL(
-        lab(SMALL "--judge 1-1 --json --contenders", "random,random,random,manual:min_load"), 0);
-    CU_ASSERT_EQUAL(printed_number("gain"), 1);
-    GV_ASSERT_THAT(printed_number("excess"), >, 1);
-    GV_ASSERT_CONTAINS(printed, "\"best\": \"manual:min_load\"");
-    CU_ASSERT_EQUAL(lab(SMALL "--judge 1-1 --contenders", "random,random"), 0);
-    GV_ASSERT_CONTAINS(printed, "1 loads: 0 break the rule");
+    const char *at = strstr(printed, text);
+    return at != NULL ? strtod(at + strlen(text), NULL) : NAN;
 }
 
 static void a_multiple_of_the_saturation_sets_the_intensity_for_any_seed(void)
 {
-    const char *load = "--workload prefix-repetition --engines 1 --slots 2 --visitors 2 --seconds "
-                       "60 --contenders random@1,random@1 --json";
-    CU_ASSERT_EQUAL(lab(load, "--saturation 0.5 --judge 1-1"), 0);
-    double half = printed_number("intensity");
-    CU_ASSERT_EQUAL(lab(load, "--saturation 1.2 --judge 9-9"), 0);
-    CU_ASSERT_DOUBLE_EQUAL(printed_number("intensity") / half, 2.4, 1e-4);
-    CU_ASSERT_EQUAL(lab(load, "--ttft-limit-s 3"), 0);
+    CU_ASSERT_EQUAL(lab(FEW_SLOTS, "--saturation 0.5"), 0);
+    double found = number_behind("saturation  --visitors ");
+    CU_ASSERT_DOUBLE_EQUAL(number_behind("an open loop of ") / found, 0.5, 0.005);
+    CU_ASSERT_EQUAL(lab(FEW_SLOTS, "--saturation 1.2 --seed 9"), 0);
+    CU_ASSERT_EQUAL(number_behind("saturation  --visitors "), found);
+    CU_ASSERT_DOUBLE_EQUAL(number_behind("an open loop of ") / found, 1.2, 0.012);
+    CU_ASSERT_EQUAL(lab(FEW_SLOTS, "--ttft-limit-s 3 --json"), 0);
     GV_ASSERT_THAT(printed_number("intensity"), >, 0);
     GV_ASSERT_THAT(printed_number("ttft_s_p99"), <=, 3);
 }
@@ -186,10 +135,10 @@ static void each_workload_runs_by_its_name(void)
     }
     (void)fclose(file);
     CU_ASSERT_EQUAL(
-        lab("--workload agentx --users 2 --seconds 20 --judge 1-2 --json --agents", name), 0);
-    CU_ASSERT_EQUAL(printed_number("engines"), 4);
-    CU_ASSERT_EQUAL(lab("--workload toolagent --judge 1-2 --json --trace", name), 0);
-    CU_ASSERT_EQUAL(printed_number("intensity"), 0.8);
+        lab("--workload agentx --users 2 --seconds 20 --contenders random --agents", name), 0);
+    GV_ASSERT_CONTAINS(printed, "engines     4 with 2237040 tokens");
+    CU_ASSERT_EQUAL(lab("--workload toolagent --contenders random --json --trace", name), 0);
+    CU_ASSERT_EQUAL(printed_number("engines"), 8);
     (void)unlink(name);
 }
 
@@ -200,13 +149,13 @@ static void flags_that_make_no_sense_are_refused_with_the_reason(void)
         {"--workload toolagent", "takes --trace FILE"},
         {"--workload agentx --agents coding", "takes --agents FILE"},
         {"--workload rl-rollouts --trace chats", "takes neither"},
-        {"--judge 1-2 --saturation 1", "needs one load"},
-        {"--judge 1-2 --ttft-limit-s 1", "only one of"},
-        {"--judge 1-2 --runs 100", "--runs"},
+        {"--saturation 1", "one of --trace"},
+        {SMALL "--fleet 8 --ttft-limit-s 1", "takes no --fleet"},
+        {SMALL "--sessions 2 --saturation 1", "takes no --sessions"},
         {"--trace chats --resize-to 2", "needs --agents"},
         {"--trace shared --ttft-limit-s 1", "needs --rate"},
         {"--trace published --saturation 1", "needs --rate"},
-        {SMALL "--judge 1-2 --users 1,2", "one number"},
+        {SMALL "--ttft-limit-s 1 --users 1,2", "one number"},
         {SMALL "--resize-to 2 --resize-at-s 20", "must be below"},
         {SMALL "--resize-to 2 --situation router-churn", "takes no"},
         {SMALL "--prefill-engines 4", "must leave"},
@@ -225,12 +174,9 @@ static void flags_that_make_no_sense_are_refused_with_the_reason(void)
         0);
 }
 
-GV_SUITE("sim/lab_judge", GV_CASE(each_part_of_the_rule_breaks_just_beyond_its_limit),
-         GV_CASE(saturation_is_where_the_slots_fill_wherever_the_search_begins),
+GV_SUITE("sim/lab_searches", GV_CASE(saturation_is_where_the_slots_fill_wherever_the_search_begins),
          GV_CASE(the_load_within_a_ttft_limit_is_the_last_that_keeps_it),
-         GV_CASE(the_judge_keeps_only_the_simple_policies_and_only_for_the_same_load),
-         GV_CASE(several_runs_count_by_their_median),
-         GV_CASE(the_judge_names_the_rival_with_the_shortest_turns),
+         GV_CASE(a_search_keeps_its_runs_but_only_for_the_same_load),
          GV_CASE(a_multiple_of_the_saturation_sets_the_intensity_for_any_seed),
          GV_CASE(each_workload_runs_by_its_name),
          GV_CASE(flags_that_make_no_sense_are_refused_with_the_reason))
