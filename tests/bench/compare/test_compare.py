@@ -1,5 +1,6 @@
 """The statistics of `tools/bench compare`, the release's sources, and the command on short runs."""
 
+import json
 import os
 import random
 import subprocess
@@ -8,7 +9,7 @@ import unittest
 from pathlib import Path
 
 from lib.compare.loads import choose
-from lib.compare.ratios import Pairs, ratio, regressions, t_quantile
+from lib.compare.ratios import Pairs, ratio, regressions, set_regressions, speed, t_quantile
 from lib.compare.release import find_release, lay_world_over, mirror
 from lib.compare.runs import Figures
 from lib.lab import REPLAY, simulate
@@ -50,6 +51,29 @@ class Statistics(unittest.TestCase):
             self.assertEqual([text.split()[0] for text in regressions(pairs)], wanted, pairs)
 
 
+def fixed_set(*times_s: float, unserved: int = 0, failed: int = 0) -> Pairs:
+    """The other side serves 100 turns in 100 s."""
+    other = Figures(60, 1, 4, finish_s=100)
+    ours = other._replace(ttft_s_p99=900, unserved_turns=unserved, failed_begun_sessions=failed)
+    return [[(ours._replace(finish_s=each, turns_per_minute=60 * (100 - unserved) / each), other) for each in times_s]]
+
+
+class FixedSets(unittest.TestCase):
+    def test_a_shorter_time_is_a_higher_speed_and_unserved_turns_buy_none(self) -> None:
+        self.assertAlmostEqual(speed(fixed_set(50, 50)).mean, 2)
+        self.assertAlmostEqual(speed(fixed_set(50, 50, unserved=75)).mean, 0.5)
+
+    def test_a_longer_time_and_more_failed_sessions_are_regressions_but_ttft_is_none(self) -> None:
+        for pairs, wanted in (
+            (fixed_set(105, 105), []),
+            (fixed_set(106, 106), ["speed"]),
+            (fixed_set(104, 104) * 2, ["speed"]),
+            (fixed_set(50, 50, unserved=1, failed=1), ["failed"]),
+            ([[*fixed_set(50, failed=1)[0], *fixed_set(50)[0]]], []),
+        ):
+            self.assertEqual([text.split()[0] for text in set_regressions(pairs)], wanted, pairs)
+
+
 class Command(unittest.TestCase):
     def setUp(self) -> None:
         scratch = tempfile.TemporaryDirectory()
@@ -69,7 +93,7 @@ class Command(unittest.TestCase):
 
     def test_an_equal_baseline_passes_and_a_better_one_fails(self) -> None:
         self.expect(0, "No regression against")
-        self.expect(1, "profiles/dense@0.5: throughput 0.", "--seeds", "4", baseline="--pause-s 0.01 --prefill 1e5")
+        self.expect(1, "profiles/dense@0.5: throughput 0.", "--seeds", "4", baseline="--first-tokens 500")
 
     def test_each_seed_runs_once(self) -> None:
         self.expect(0, "Seeds 1 to 2")
@@ -81,11 +105,14 @@ class Command(unittest.TestCase):
 
     def test_mistakes_are_explained(self) -> None:
         self.expect(1, "needs --seeds 2", "--seeds", "1")
-        self.expect(1, "'agentx' is in none of profiles/dense@0.5", "--loads", "agentx")
+        self.expect(1, "so many --set-seeds", "--set-seeds", "1")
+        self.expect(1, "'sessions/' is in none of profiles/dense@0.5", "--loads", "sessions/")
         self.expect(1, "is no program", "--against", str(self.folder))
 
     def test_a_release_is_found_by_its_version(self) -> None:
-        self.assertEqual(find_release("0.5.0"), ("0.5.0", "f2a3bfbc"))
+        self.assertEqual(find_release("0.7.0"), ("0.7.0", "9a247377"))
+        with self.assertRaisesRegex(BenchmarkError, "routers of 0.6.0 and later"):
+            find_release("0.5.0")
         with self.assertRaisesRegex(BenchmarkError, "'0.5' is none of the releases 0.1.0, "):
             find_release("0.5")
 
@@ -94,10 +121,30 @@ class Command(unittest.TestCase):
         (self.folder / "conversation/trace.jsonl").symlink_to(Path("tools/replay/sample/conversation.jsonl").resolve())
         self.expect(0, "| public/toolagent@0.8 |", "--loads", "toolagent@0.8", "--traces", str(self.folder))
 
-    def test_the_simulator_takes_every_load(self) -> None:
-        for each in choose(("@0.", "drawn"), None):
-            (result,) = simulate(*each.words(1, None), "--seconds", 2, "--warm-up-s", 1, "--contenders", "prefix_cost")
-            self.assertEqual(result["trouble"], "")
+    def write_sessions(self) -> None:
+        """Both halves have one session of four turns."""
+        (self.folder / "agentic").mkdir()
+        lines = (
+            json.dumps({"trace": name, "in": 64 * blocks, "out": 5, "think_time": 1, "h": [[1, blocks]]}) + "\n"
+            for name in "ab"
+            for blocks in range(2000, 2004)
+        )
+        (self.folder / "agentic/trace.jsonl").write_text("".join(lines))
+
+    def test_fixed_sets_are_compared_by_their_time(self) -> None:
+        self.write_sessions()
+        flags = ("--loads", "moe@1/10s", "--traces", str(self.folder), "--rounds", "0.1", "--flags=--ramp-s 0")
+        self.expect(0, "the working tree / the best fixed --swap-share", *flags, "--swap-shares", "0.03,0.3")
+        self.expect(1, "sessions/moe@1/10s: speed 0.", *flags, baseline="--context-tokens 1000")
+
+    def test_the_simulator_takes_every_load_on_calibrated_engines(self) -> None:
+        self.write_sessions()
+        for each in choose(("@0.", "@1/10s"), self.folder):
+            if "toolagent" not in each.name:
+                flags = ("--seconds", 2, "--warm-up-s", 0, "--contenders", "prefix_cost")
+                (result,) = simulate(*each.words(1, self.folder, 1), *flags)
+                self.assertEqual(result["trouble"], "")
+            self.assertIn("--engine ", each.flags)
 
     def test_the_release_keeps_its_routers_and_gets_the_engines_of_the_tree(self) -> None:
         tree, release, built = (self.folder / name for name in ("tree", "release", "built"))

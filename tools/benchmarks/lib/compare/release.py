@@ -18,14 +18,21 @@ WORLD = (
 )
 # These files call the product's routing, so they stay those of the release.
 ROUTERS = ("lab/router*", "lab/grapevine.c", "lab/knowledge.[ch]", "lab/defaults.c", "lab/contenders.c")
+OLDEST = "0.6.0"
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(part) for part in version.split(".")]
 
 
 def find_release(version: str) -> tuple[str, str]:
     """Its version and commit. An empty `version` means the newest release."""
     commits: dict[str, str] = dict(re.findall(r"\[([\d.]+)\]=(\w+)", Path("tools/build-releases").read_text()))
-    version = version or max(commits, key=lambda known: [int(part) for part in known.split(".")])
+    version = version or max(commits, key=_numbers)
     if version not in commits:
         raise BenchmarkError(f"--version: '{version}' is none of the releases {', '.join(commits)}")
+    if _numbers(version) < _numbers(OLDEST):
+        raise BenchmarkError(f"--version: the simulator takes the routers of {OLDEST} and later, not of {version}")
     return version, commits[version]
 
 

@@ -10,11 +10,23 @@ from typing import NamedTuple
 from ..lab import simulate
 from ..run import BenchmarkError
 
+TINY = 1e-3  # stands for 0 in a ratio
+
 
 class Figures(NamedTuple):
     turns_per_minute: float
     ttft_s_p50: float
     ttft_s_p99: float
+    longest_stall_s: float = 0
+    longest_start_s: float = 0
+    failed_begun_sessions: int = 0
+    finish_s: float = 0  # This and the next are only those of a fixed set.
+    unserved_turns: int = 0
+
+    @property
+    def whole_set_s(self) -> float:
+        """The time to finish. Turns that were left unserved count at the run's pace, so failing does not shorten it."""
+        return self.finish_s + 60 * self.unserved_turns / max(TINY, self.turns_per_minute)
 
 
 @cache
@@ -32,7 +44,7 @@ class Simulator:
         for line in self._file.read_text().splitlines():
             with suppress(ValueError, TypeError):  # The line was cut off, or has other figures.
                 key, figures = json.loads(line)
-                self._kept[key] = Figures(*figures)
+                self._kept[key] = Figures(**figures)
 
     def run(self, words: list[str]) -> Figures:
         key = " ".join(_digest(Path(word)) if Path(word).is_file() else word for word in words)
@@ -40,7 +52,7 @@ class Simulator:
             result, *others = simulate(*words, program=self._program)
             if others or result["trouble"]:
                 raise BenchmarkError(f"replay lab {' '.join(words)}: {result['trouble'] or 'give one load at a time'}")
-            self._kept[key] = Figures(*(result[name] for name in Figures._fields))
+            self._kept[key] = Figures(**{name: result[name] for name in Figures._fields if name in result})
             with self._file.open("a") as file:
-                file.write(json.dumps([key, self._kept[key]]) + "\n")
+                file.write(json.dumps([key, self._kept[key]._asdict()]) + "\n")
         return self._kept[key]
