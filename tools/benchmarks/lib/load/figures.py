@@ -3,7 +3,7 @@
 import math
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 PERCENTILES = (50, 90, 99)
@@ -32,6 +32,26 @@ class Request:
     def wait_s(self, now: float = math.inf) -> float:
         """Its TTFT, or how long it has waited by now."""
         return (now if self.first_at is None else self.first_at) - self.sent_at
+
+
+@dataclass
+class Turn:
+    """One prompt of a session, with each try to get its response."""
+
+    session: str
+    is_first: bool  # of its session; a subagent or a compaction only continues one
+    tries: list[Request] = field(default_factory=list)
+    is_given_up: bool = False  # Its last try has failed, and its session with it.
+
+    def as_request(self) -> Request:
+        """From its first try on. Between two tries it still waits."""
+        sent_at, last = self.tries[0].sent_at, self.tries[-1]
+        return Request(sent_at) if last.failure and not self.is_given_up else replace(last, sent_at=sent_at)
+
+    def wait_s(self, now: float) -> float:
+        """Until its first token, until it was given up, or until now."""
+        whole = self.as_request()
+        return whole.wait_s(whole.ended_at or now)
 
 
 def quantile(values: Sequence[float], share: float, missing: int = 0) -> float:
@@ -75,20 +95,24 @@ def _throughput(requests: Sequence[Request], warm_at: float) -> float:
     return max((rate(low, high) for low, high in spans if high > low), default=0)
 
 
+def _failures(requests: Sequence[Request]) -> dict[str, Any]:
+    errors = Counter(each.failure[:ERROR_CHARS_MAX] for each in requests if each.failure)
+    return {"sent": len(requests), "failed": errors.total(), "errors": dict(errors.most_common(ERRORS_MAX))}
+
+
 def _counted(requests: Sequence[Request], waits_s: Iterable[float], missing: int) -> dict[str, Any]:
     """The figures that do not depend on who sent the requests."""
     ttfts_s = sorted(round(each, 4) for each in waits_s)
-    errors = Counter(each.failure[:ERROR_CHARS_MAX] for each in requests if each.failure)
     return {
         **{f"first_p{each}_s": quantile(ttfts_s, each / 100, missing) for each in PERCENTILES},
         **{"ttfts_s": ttfts_s, "missing": missing},
-        **{"sent": len(requests), "failed": errors.total(), "errors": dict(errors.most_common(ERRORS_MAX))},
+        **_failures(requests),
     }
 
 
 @dataclass(frozen=True)
 class Figures:
-    """Of the time after the warm-up; the longest wait and the failures are those of the whole run.
+    """Of the time after the warm-up; the longest waits and the failures are those of the whole run.
 
     None was not recorded. A percentile is infinite if too many requests failed.
     """
@@ -110,6 +134,12 @@ class Figures:
     within_share: float | None = None  # see share_within()
     ttfts_s: list[float] = field(default_factory=list)  # for other percentiles; the manual's data leaves them out
     missing: int = 0  # the failed requests that count in percentiles
+    longest_stall_s: float | None = None  # Turn.wait_s() of all turns but the first of each session
+    longest_start_s: float | None = None  # and of those first ones
+    failed_begun_sessions: int | None = None  # in which a turn was given up
+    sessions: int | None = None  # of a fixed set
+    finished_sessions: int | None = None
+    finish_s: float | None = None  # until that set was finished; None also if any of its sessions was not
 
     @property
     def waits(self) -> str:
@@ -144,6 +174,17 @@ class Figures:
             target_s=target_s,
             within_share=None if target_s is None else share_within(target_s, requests, counted_from, end),
             **_counted(requests, waits_s, 0),
+        )
+
+    @staticmethod
+    def of_turns(turns: Sequence[Turn], counted_from: float, end: float, target_s: float | None = None) -> "Figures":
+        """A TTFT begins with the first try, or clients that give up would shorten it. Each failed try is a failure."""
+        return replace(
+            Figures.of([each.as_request() for each in turns], counted_from, end, target_s),
+            longest_stall_s=max((each.wait_s(end) for each in turns if not each.is_first), default=None),
+            longest_start_s=max((each.wait_s(end) for each in turns if each.is_first), default=None),
+            failed_begun_sessions=len({each.session for each in turns if each.is_given_up}),
+            **_failures([request for each in turns for request in each.tries]),
         )
 
     @staticmethod

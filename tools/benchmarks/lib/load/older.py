@@ -14,6 +14,7 @@ from .point import Point, Setting
 from .scale import Scale
 from .store import Json, Record
 from .suites.overload import Part, contender_of
+from .workloads.own import Crowd
 
 
 def _parsed(file: Path, text: bytes, parse: Callable[[Json], Record | None]) -> Record | None:
@@ -46,6 +47,7 @@ def _overload_record(part: Part, old: Json) -> Record | None:
         return None
     load = part.load(point["load"])
     where = load.point(replace(contender_of(point["router"]), tuning=point.get("tuning", "")), point.get("seed", 1))
+    assert isinstance(load.workload, Crowd)
     players = {}
     for name, figures in sorted(old["players"].items(), key=lambda player: player[0] in ("chats", "interactive")):
         errors = figures.pop("failures")

@@ -36,6 +36,10 @@ def _outcome(record: Record) -> str:
     text = f"{number(figures.per_s)} responses/s, {number(figures.output_tokens_per_s or 0)} output tokens/s"
     text += f", {figures.cached_share:.0%} cached" if figures.cached_share else ""
     text += f", TTFT p90 {number(figures.first_p90_s)} s" if math.isfinite(figures.first_p90_s) else ""
+    if figures.sessions:
+        text += f", {figures.finished_sessions} of {figures.sessions} sessions"
+        text += f" in {number(figures.finish_s)} s" if figures.finish_s else ""
+    text += f", longest stall {number(figures.longest_stall_s)} s" if figures.longest_stall_s else ""
     if errors := [error for each in record.players.values() for error in each.errors]:
         text += f", {record.failed} failed ({errors[0]})"
     return text + (f", limited by the {record.limited_by}" if record.limited_by else "")

@@ -74,6 +74,8 @@ MEDIAN = Measure("TTFT p50, s", lambda each: each.first_p50_s, is_cost=True)
 P90 = Measure("TTFT p90, s", lambda each: each.first_p90_s, is_cost=True)
 TAIL = Measure("TTFT p99, s", lambda each: each.first_p99_s, is_cost=True, is_open=lambda each: each.is_p99_open)
 LONGEST = Measure("max TTFT, s", lambda each: each.longest_s, is_cost=True, is_open=lambda each: each.is_longest_open)
+STALL = Measure("longest stall, s", lambda each: each.longest_stall_s, is_cost=True)
+START = Measure("longest start, s", lambda each: each.longest_start_s, is_cost=True)
 # It is rounded down, so that a near miss of 99 % does not read as a success.
 WITHIN = Measure(
     "within target, %", lambda each: each.within_share, lambda share: f"{math.floor(share * 1000) / 10:.1f}"
@@ -81,6 +83,15 @@ WITHIN = Measure(
 FAILED = Column("failed", lambda records: f"{sum(each.failed for each in records):,}")
 RUNS = Column("runs", lambda records: str(len(records)))
 CHATS = MEDIAN.of("chats", "chats' p50, s"), TAIL.of("chats", "chats' p99, s")
+
+
+def _failed_begun(records: Sequence[Record]) -> str:
+    """It is a sum, since a median would hide a run with a failure."""
+    counts = [count for each in records if (count := each.figures.failed_begun_sessions) is not None]
+    return str(sum(counts)) if counts else "-"
+
+
+PACE = STALL, START, Column("failed begun sessions", _failed_begun)
 
 
 def cell_of(column: Column | Measure, grid: Grid, load: str, contender: Contender) -> str:

@@ -4,7 +4,20 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from ..fleets.simulated_gpus import LATE, REPORTED, SimulatedGpus
-from ..reports.tables import CACHED, CHATS, FAILED, LONGEST, MEDIAN, PER_MINUTE, RUNS, TAIL, TOKENS, Column, Measure
+from ..reports.tables import (
+    CACHED,
+    CHATS,
+    FAILED,
+    LONGEST,
+    MEDIAN,
+    PACE,
+    PER_MINUTE,
+    RUNS,
+    TAIL,
+    TOKENS,
+    Column,
+    Measure,
+)
 from ..store import Record
 from ..workloads.own import Crowd
 from ..workloads.senders import Agents, Chats
@@ -80,6 +93,9 @@ def _lost_percent(runs: Sequence[Record]) -> str:
     return f"{max(each.validity.lost_share for each in runs if each.validity) * 100:.1f}"
 
 
+GPUS_WAITED = Column("GPUs waited, %", _lost_percent)
+
+
 def _low_size_s(runs: Sequence[Record]) -> str:
     times_s = [each.low_size_s for each in runs if each.low_size_s is not None]
     return f"{max(times_s):.0f}" if times_s else "-"
@@ -98,8 +114,7 @@ def suite(engine: str) -> Suite:
     columns: list[Column | Measure] = []
     for measure in (PER_MINUTE, TOKENS, CACHED, MEDIAN, TAIL, LONGEST):
         columns += [measure, measure.spread("spread")]
-    columns += [*CHATS, FAILED, RUNS, Column("cache underestimated, s", _low_size_s)]
-    columns += [Column("GPUs waited, %", _lost_percent)]
+    columns += [*PACE, *CHATS, FAILED, RUNS, Column("cache underestimated, s", _low_size_s), GPUS_WAITED]
     loads: dict[str, Load] = {}
     for variant in ("", REPORTED, LATE):
         loads |= loads_of({**LOADS, **UNFITTED, **MIXED, **BY_RANK}, engine, variant)

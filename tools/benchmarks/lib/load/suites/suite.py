@@ -18,7 +18,7 @@ from ..reports.text import duration, paragraph
 from ..runner import Runner
 from ..schedule import Schedule, site_of
 from ..store import RESULTS, Records, Store
-from ..workloads.own import Crowd
+from ..workloads.own import OwnClients
 
 LOGS = Path("build/load/logs")
 
@@ -26,13 +26,14 @@ LOGS = Path("build/load/logs")
 @dataclass(frozen=True)
 class Load:
     title: str
-    workload: Crowd
+    workload: OwnClients
     agents: int
     fleet: Fleet
     rivals_fleet: Fleet | None = None  # another, if they would see no difference, so that they run only once
+    seconds: float = 0  # in place of those of its suite
 
     def setups(self, seconds: float, flags: str = "") -> dict[Pair, Setup]:
-        name, setups = self.workload.name, {}
+        name, setups, seconds = self.workload.name, {}, self.seconds or seconds
         for fleet in filter(None, (self.fleet, self.rivals_fleet)):
             setting = Setting(fleet.title, fleet.scale(name), seconds=seconds, shape=self.workload.shape, flags=flags)
             setups[name, fleet.name] = Setup(self.workload, fleet, setting)
@@ -103,7 +104,8 @@ def note_on(grid: Grid) -> str:
     runs = max(grid.values(), key=len)
     origin = f"medians of {len(runs)} runs" if len(runs) > 1 else "from one run"
     failures = manual.failures_note(record for each in grid.values() for record in each)
-    return f"Figures are {origin} of {runs[0].setting.seconds:g} s. {failures}"
+    lengths = dict.fromkeys(f"{each[0].setting.seconds:g}" for each in grid.values())
+    return f"Figures are {origin} of {' or '.join(lengths)} s. {failures}"
 
 
 def print_report(choice: Choice, records: Records, more: Callable[[Grid], str] = lambda _: "") -> None:

@@ -9,10 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from ..figures import Request
+from ..figures import Figures, Request, Turn
 
 MODEL = "mock-model"
 DYNAMO_SESSION, SMG_SESSION, VLLM_ROUTER_SESSION = "x-dynamo-session-id", "x-smg-routing-key", "x-session-id"
+TRIES_MAX = 5  # of a client whose patience is limited
+RETRY_S = (0.5, 1.5)  # between two tries
 CONTENT = re.compile(rb'"content": ?"((?:[^"\\]|\\.)+)"')
 
 
@@ -26,14 +28,17 @@ class _Receiver(asyncio.Protocol):
         self.request = request
         self.received = bytearray()
         self.closed = asyncio.Event()
+        self.has_token = asyncio.Event()  # or it will get none
 
     def data_received(self, data: bytes) -> None:
         self.received += data
         if self.request.first_at is None and CONTENT.search(self.received):
             self.request.first_at = time.monotonic()
+            self.has_token.set()
 
     def connection_lost(self, _: Exception | None) -> None:
         self.closed.set()
+        self.has_token.set()
 
 
 def _without_chunks(body: bytes) -> bytes:
@@ -74,7 +79,34 @@ class Client:
     spare_ports: Sequence[int] = ()
     forbids_early_end: bool = False  # for a trained model, which would stop before the limit
     target_s: float | None = None  # the TTFT that its requests are judged by; it is not sent
+    patience_s: float | None = None  # for the first token of a try; keep-alives do not renew it, and it is not sent
     requests: list[Request] = field(default_factory=list, init=False)  # with moments of time.monotonic()
+    turns: list[Turn] = field(default_factory=list, init=False)
+
+    def figures(self, counted_from: float, end: float) -> Figures:
+        if self.turns:
+            return Figures.of_turns(self.turns, counted_from, end, self.target_s)
+        return Figures.of(self.requests, counted_from, end, self.target_s)
+
+    async def turn(
+        self, messages: Sequence[bytes], output_tokens: int, session: str, is_first: bool, is_last: bool
+    ) -> bytes | None:
+        """As chat(), but it tries again. A client with `patience_s` gives up in the end, and then returns None.
+
+        A user whose start has failed begins anew, so a router that refuses starts is not rid of their work.
+        """
+        self.turns.append(turn := Turn(session, is_first))
+        while True:
+            # An eager task has recorded its request at once, so the turn has it while it still waits.
+            number, chat = len(self.requests), self.chat(messages, output_tokens, session, is_last)
+            task = asyncio.Task(chat, loop=asyncio.get_running_loop(), eager_start=True)
+            turn.tries += self.requests[number:]
+            if (answer := await task) is not None:
+                return answer
+            if self.patience_s and not is_first and len(turn.tries) == TRIES_MAX:
+                turn.is_given_up = True
+                return None
+            await asyncio.sleep(random.uniform(*RETRY_S))
 
     async def chat(
         self, messages: Sequence[bytes], output_tokens: int, session: str = "", is_last: bool = False
@@ -128,6 +160,10 @@ class Client:
         transport, receiver = await self._connect(request, session)
         try:
             transport.write("\r\n".join([*lines, "", ""]).encode() + body)
+            try:
+                await asyncio.wait_for(receiver.has_token.wait(), self.patience_s)
+            except TimeoutError:
+                raise TimeoutError(f"no token within {self.patience_s:g} s") from None
             await receiver.closed.wait()
         finally:
             transport.abort()

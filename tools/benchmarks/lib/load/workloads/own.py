@@ -4,11 +4,12 @@ import asyncio
 import random
 import signal
 import time
+from abc import abstractmethod
 from dataclasses import replace
 from urllib.parse import urlsplit
 
 from ...run import BenchmarkError
-from ..contenders import OPERATOR_KEY, TENANT_WEIGHTS
+from ..contenders import OPERATOR_KEY, TENANT_WEIGHTS, Routers
 from ..figures import Figures, quantile
 from ..point import Point, Setting
 from ..store import Record
@@ -25,37 +26,36 @@ def writer_of(fresh_seed: int | None) -> Writer:
     return Writer(WORDS if fresh_seed is None else random.Random(fresh_seed).sample(WORDS, len(WORDS)))
 
 
-class Crowd(Workload):
-    """Agents, and perhaps short chats beside them."""
+class OwnClients(Workload):
+    """Plays senders, and notes how late this machine lets them be."""
 
     unit = "agents"
     node_flags: tuple[str, ...] = ("--threads", "1")
-
-    def __init__(self, name: str, agents: Agents, chats: Chats | None = None) -> None:
-        """A point's load replaces the number of `agents`."""
-        self.name, self.agents, self.chats = name, agents, chats
+    warm_up_share = WARM_UP_SHARE
+    patience_s: float | None = None  # of its agents; see Client
 
     @property
+    @abstractmethod
     def shape(self) -> str:
-        return f"{self.agents} {self.chats or ''}".strip()
+        """What it sends. Records of another shape cannot be compared with its own."""
+
+    @abstractmethod
+    def players(self, stage: Stage, client: Client, writer: Writer) -> Players:
+        """`client` is a pattern, which itself sends nothing."""
 
     def timing(self, point: Point, setting: Setting) -> Timing:
         return Timing(setting.seconds, 0, START_S + setting.seconds)
 
-    def players(self, stage: Stage, client: Client, writer: Writer) -> Players:
-        """`client` is a pattern, which itself sends nothing."""
-        routers, agents = stage.routers, replace(self.agents, users=round(stage.point.load), writer=writer)
+    def _of_agents(self, client: Client, routers: Routers) -> Client:
         told = replace(client, session_header=routers.session_header, ends_sessions=routers.ends_sessions)
-        told.program = routers.program
-        chats = {"chats": (replace(self.chats, writer=writer), replace(client))} if self.chats else {}
-        return {"turns": (agents, told), **chats}
+        return replace(told, program=routers.program, patience_s=self.patience_s)
 
     async def _measure(self, stage: Stage, players: Players) -> dict[str, Figures]:
-        return await measure(players, stage.setting.seconds, stage.point.seed)
+        return await measure(players, stage.setting.seconds, stage.point.seed, self.warm_up_share)
 
     async def _play(self, stage: Stage, players: Players) -> Record:
         async def end_warm_up() -> None:
-            await asyncio.sleep(stage.setting.seconds * WARM_UP_SHARE)
+            await asyncio.sleep(stage.setting.seconds * self.warm_up_share)
             await asyncio.to_thread(stage.on_warm)
 
         lateness_s = []
@@ -73,6 +73,24 @@ class Crowd(Workload):
         ports = [urlsplit(url).port or 0 for url in stage.routers.urls]
         client = Client(ports, model=stage.engines.model, target_s=stage.target_s)
         return asyncio.run(self._play(stage, self.players(stage, client, writer_of(stage.fresh_seed))))
+
+
+class Crowd(OwnClients):
+    """Agents, and perhaps short chats beside them."""
+
+    def __init__(self, name: str, agents: Agents, chats: Chats | None = None, patience_s: float | None = None) -> None:
+        """A point's load replaces the number of `agents`."""
+        self.name, self.agents, self.chats, self.patience_s = name, agents, chats, patience_s
+
+    @property
+    def shape(self) -> str:
+        patience = self.patience_s and f"patience_s={self.patience_s:g}"
+        return " ".join(str(each) for each in (self.agents, self.chats, patience) if each)
+
+    def players(self, stage: Stage, client: Client, writer: Writer) -> Players:
+        agents = replace(self.agents, users=round(stage.point.load), writer=writer)
+        chats = {"chats": (replace(self.chats, writer=writer), replace(client))} if self.chats else {}
+        return {"turns": (agents, self._of_agents(client, stage.routers)), **chats}
 
 
 class Tenants(Crowd):

@@ -1,6 +1,6 @@
 """What our own clients send: agents in a closed loop, and short chats at their own pace.
 
-A sender plays until it is cancelled. What it sends and how long it pauses follows from its seed.
+A sender plays until it is cancelled, or has nothing left. What it sends and how long it pauses follows from its seed.
 """
 
 import asyncio
@@ -18,7 +18,6 @@ from .client import Client, message
 
 # With its space each is four bytes, which is a token of mockworker, and a token of the model in dynamo.py.
 WORDS = tuple(map("".join, itertools.islice(itertools.product(string.ascii_lowercase, repeat=3), 4096)))
-AFTER_FAILURE_S = 1.0
 WARM_UP_SHARE = 1 / 3
 
 Range = tuple[int, int]  # both ends are included
@@ -86,10 +85,11 @@ class Agents:
             session = f"{draw.getrandbits(64):x}"
             tokens = draw.randint(*self.first_tokens) * (self.large_factor if number % 5 == 4 else 1)
             history = [system, message("user", self.writer.text(draw, tokens))]
-            for left in reversed(range(draw.randint(*self.turns))):
+            for turn in range(count := draw.randint(*self.turns)):
                 output_tokens = _drawn(draw, self.output_tokens)
-                while (answer := await client.chat(history, output_tokens, session, not left)) is None:
-                    await asyncio.sleep(AFTER_FAILURE_S)
+                answer = await client.turn(history, output_tokens, session, turn == 0, turn == count - 1)
+                if answer is None:
+                    break
                 question = self.writer.text(draw, _drawn(draw, self.turn_tokens))
                 history += [message("assistant", answer), message("user", question)]
                 await asyncio.sleep(draw.uniform(*self.pause_s))
@@ -117,17 +117,16 @@ class Chats:
 Players = Mapping[str, tuple[Sender, Client]]
 
 
-async def measure(players: Players, seconds: float, seed: int = 1) -> dict[str, Figures]:
-    """Plays all senders together. At the end their open requests are closed."""
+async def measure(
+    players: Players, seconds: float, seed: int = 1, warm_up_share: float = WARM_UP_SHARE
+) -> dict[str, Figures]:
+    """Plays all senders together, for `seconds` at most. At the end their open requests are closed."""
     began_at = time.monotonic()
     async with asyncio.TaskGroup() as group:
         plays = [group.create_task(each.play(client, f"{seed}/{name}")) for name, (each, client) in players.items()]
-        await asyncio.sleep(seconds)
-        counted_from, end = began_at + seconds * WARM_UP_SHARE, time.monotonic()
-        figures = {
-            name: Figures.of(client.requests, counted_from, end, client.target_s)
-            for name, (_, client) in players.items()
-        }
+        await asyncio.wait(plays, timeout=seconds)
+        counted_from, end = began_at + seconds * warm_up_share, time.monotonic()
+        figures = {name: client.figures(counted_from, end) for name, (_, client) in players.items()}
         for play in plays:
             play.cancel()
     return figures
