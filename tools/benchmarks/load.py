@@ -15,6 +15,8 @@ from lib.load.store import RESULTS, Store
 from lib.load.suites import calibration, rivals_report, suite
 from lib.load.suites import h100 as fixed
 from lib.load.suites import rivals as contest
+from lib.load.suites import sessions as real
+from lib.load.workloads.scripts import Cuts
 from lib.run import BenchmarkError
 
 DRIVER = Driver(__doc__, "grapevine", "replay")
@@ -119,6 +121,38 @@ def rivals(
     if docs:
         manual.write(rivals_report.PAGE, rivals_report.files())
     suite.check_complete(plan.missing(store.records))
+
+
+@DRIVER.part(loads=(real.LONGER,), contenders=(DEFAULT,), seconds=60)
+def sessions(
+    traces: Path | None = None,
+    loads: tuple[str, ...] = real.NAMES,
+    contenders: tuple[str, ...] = (DEFAULT, OFF, "0.7.0"),
+    routers: int = 3,
+    runs: int = 1,
+    seed: int = 1,
+    seconds: float | None = None,
+    fill: float = real.FILL,
+    turns: int = real.TURNS_MAX,
+    pause_max_s: float = real.PAUSE_MAX_S,
+    patience_s: float = real.PATIENCE_S,
+    at_once: int = 1,
+    flags: str = "",
+    keep: Path | None = None,
+    again: bool = False,
+    report: bool = False,
+    logs: Path | None = None,
+) -> None:
+    """How long a fixed set of recorded coding sessions takes under overload, and how long its agents stall.
+    --traces is a folder with agentic/trace.jsonl, which all loads but `longer` play, with --fill times the users
+    that fit. Each session plays --turns of its turns at most, with pauses cut at --pause-max-s.
+    A client tries again after --patience-s without a token.
+    A run ends with its set, or after --seconds: 3600, and 900 for `longer`. The other options are those of h100."""
+    check_names("--loads", loads, list(real.NAMES))
+    table = real.suite(loads, real.Options(traces, Cuts(turns, pause_max_s), fill, patience_s, seconds))
+    chosen = [Contender(full_name(name), routers) for name in contenders]
+    choice = suite.Choice(table, list(table.loads.values()), chosen, range(seed, seed + runs))
+    measure(choice, choice.plan(table.seconds, flags, min(at_once, len(loads))), keep, again, report, logs)
 
 
 if __name__ == "__main__":

@@ -27,7 +27,9 @@ LATE, LATE_S = "late", 5  # Each prompt reaches its engine up to this much later
 # For rivals, vLLM tells all that it can about its cache, or it admits cached requests first. Its manual advises a
 # window that spans the queue, and this one spans all agents.
 TELLING, WINDOW = "telling", "window"
+HOST_TIER, HOST_TIER_GIB = "host-tier", 160  # That holds 3.5 million tokens of `moe`.
 VLLM_FLAGS = {
+    HOST_TIER: ("--kv-offloading-size", str(HOST_TIER_GIB)),
     TELLING: (REPORTING_FLAGS["vllm"], "--kv-events-config", '{"enable_kv_cache_events":true,"endpoint":"{socket}"}'),
     WINDOW: ("--cache-aware-admission-window", "64"),
 }
@@ -49,7 +51,7 @@ def _delayed(group: Processes, url: str) -> str:
 class SimulatedGpus(Fleet):
     profiles: tuple[str, ...]  # of each engine
     engine: str = DEFAULT_ENGINE
-    variant: str = ""  # REPORTED, LATE, TELLING or WINDOW
+    variant: str = ""  # REPORTED, LATE, TELLING, WINDOW or HOST_TIER
 
     is_kept = True
 
