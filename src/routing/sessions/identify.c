@@ -316,6 +316,7 @@ static void continue_session(const struct search *search, struct gv_session *ses
     const struct gv_turn *turn = is_same ? &search->latest : &search->earlier;
     session->id = is_same ? turn->id : session->id;
     session->turns = turn->number + (is_repeat ? 0U : 1U);
+    session->is_begun = session->turns > 0;
     session->worker = turn->worker;
     session->stamp = turn->stamp;
     session->turns_here = turn->turns_here < session->turns ? turn->turns_here : session->turns;
@@ -400,6 +401,7 @@ struct gv_session gv_sessions_latest(struct gv_turn_table *sessions, uint32_t id
     }
     return (struct gv_session){.id = turn.id,
                                .turns = turn.id != 0 ? turn.number + 1U : 0,
+                               .is_begun = turn.id != 0,
                                .worker = turn.worker,
                                .stamp = turn.stamp};
 }

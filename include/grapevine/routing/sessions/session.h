@@ -45,6 +45,7 @@ struct gv_session {
     uint16_t key;        /* see gv_session_was_at() */
     bool has_overflowed; /* gv_plan_leg.is_overflow of its leg */
     /* This turn: */
+    bool is_begun;     /* it continues a task that has begun; otherwise it is a start */
     bool is_compacted; /* it or an earlier one has replaced the history */
     bool is_in_step;   /* other nodes can derive its name and position from the latest turn */
     /* A bit for each provider's model that has rejected this history; see gv_planned_model. */
