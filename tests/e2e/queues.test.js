@@ -86,6 +86,38 @@ describe('requests that wait', { concurrency: true }, () => {
     assert.ok(await outcome instanceof OpenAI.APIConnectionTimeoutError);
   });
 
+  test('keep their place when an SDK is refused just before its timeout and tries again at another node', async (t) => {
+    const { nodes, send, blocker, awaitWaiting } = await startStuckCluster(t, 2);
+    const [a, b] = nodes;
+    const refusals = [];
+    const gate = new AbortController();
+    // The SDK's timer ends no try, and its pause is cut short. The second try states no timeout, so it stays.
+    const balanced = async (url, init) => {
+      const headers = new Headers(init.headers);
+      if (refusals.length > 0) headers.delete('x-stainless-timeout');
+      const response = await fetch(`${nodes[refusals.length].url}${new URL(url).pathname}`, { ...init, headers, signal: gate.signal });
+      refusals.push({ status: response.status, pause: Number(response.headers.get('retry-after')), text: await response.text() });
+      await until('only the later requests wait', async () => await waitingAt(a) === 2);
+      return new Response('{}', { status: response.status, headers: { 'retry-after-ms': '1' } });
+    };
+    const client = new OpenAI({ baseURL: `${a.url}/v1`, apiKey: 'unused', timeout: 5000, maxRetries: 1, fetch: balanced });
+    const outcome = client.chat.completions.create({ ...JSON.parse(longChat()), stream: false }).catch((error) => error);
+    await until('the first try is refused', () => refusals.length > 0);
+    assert.ok(refusals[0].status === 429 && refusals[0].pause >= 1);
+    assert.match(refusals[0].text, /4 s by x-stainless-timeout.*expect to wait \d+ s more/);
+    [1, 2].forEach(() => send(a));
+    await awaitWaiting(3);
+    await until('a knows of a request that is older than its own', async () => {
+      const [queue] = (await read(a, 'queues')).queues;
+      return queue.longest_wait_ms > queue.tenants[0].longest_wait_ms + 1000;
+    });
+    assert.equal(await waitingAt(b), 1);
+    blocker.destroy();
+    assert.equal((await whenFewerWait(nodes, 3))[1], 0);
+    gate.abort();
+    await outcome;
+  });
+
   test('of a quiet tenant pass a flood at another node, and every view says who waits', async (t) => {
     const { nodes: [a, b, c], send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
     const first = send(a, { 'x-tenant': 'flood' });

@@ -1,7 +1,9 @@
 // What users of the official SDKs see of a stream that waits in the router for longer than --sse-keepalive-secs.
 // The only engine is paused, so a request waits until the test ends the pause.
 import assert from 'node:assert/strict';
+import { execFile, execFileSync } from 'node:child_process';
 import { describe, test } from 'node:test';
+import { promisify } from 'node:util';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
 import { startEngine, startNode } from './cluster.js';
@@ -60,6 +62,20 @@ const startPausable = async (t, keepAliveSeconds) => {
   return { router, pause: async () => { await tell('/pause'); await becomes(false); }, resume: () => tell('/resume') };
 };
 
+// Prints the error of each SDK for Python, with and without a stream. They state a timeout, but do not act on it.
+const PYTHON = `
+import sys, anthropic, openai
+for sdk, client, path in ((openai, openai.OpenAI, "/v1"), (anthropic, anthropic.Anthropic, "")):
+    http = sdk.DefaultHttpxClient(event_hooks={"request": [lambda request: request.extensions.pop("timeout")]})
+    one = client(base_url=sys.argv[1] + path, api_key="unused", max_retries=0, timeout=0.2, http_client=http)
+    for stream in (False, True):
+        try:
+            (one.chat.completions if path else one.messages).create(
+                model="${model}", messages=${JSON.stringify(messages)}, max_tokens=5, stream=stream)
+        except sdk.RateLimitError as error:
+            print(error.response.headers["retry-after"], error)
+`;
+
 describe('a stream that waits', { concurrency: true }, () => {
   test('after keep-alives each SDK reads the same answer as without a wait', async (t) => {
     const { router, pause, resume } = await startPausable(t, '0.05');
@@ -92,5 +108,31 @@ describe('a stream that waits', { concurrency: true }, () => {
       assert.ok(error instanceof (api === 'messages' ? Anthropic : OpenAI).RateLimitError, `${api}: ${error}`);
       assert.ok(Number(error.headers.get('retry-after')) >= 1, api);
     }
+  });
+
+  test('each SDK gets a refusal in place of its own timeout, if no keep-alive comes first', async (t) => {
+    const { router, pause } = await startPausable(t, '3600');
+    await pause();
+    // The SDK states its timeout, but does not act on it, so that the speed of the machine is of no account.
+    const options = { timeout: 1000, fetch: (url, init) => fetch(url, { ...init, signal: null }) };
+    await Promise.all(Object.entries(readers).map(([api, read]) => assert.rejects(read(router.url, options), {
+      status: 429, message: /0\.75 s by x-stainless-timeout.*expect to wait/ }, api)));
+  });
+
+  test('so does each SDK for Python', async (t) => {
+    const { router, pause } = await startPausable(t, '3600');
+    await pause();
+    const PYTHONPATH = execFileSync(`${import.meta.dirname}/python-packages`, { encoding: 'utf8' }).trim();
+    const { stdout } = await promisify(execFile)('python3', ['-B', '-c', PYTHON, router.url], { env: { PATH: process.env.PATH, PYTHONPATH } });
+    assert.equal(stdout.match(/^\d+ .*0\.15 s by x-stainless-(read-)?timeout.*expect to wait/gm)?.length, 4, stdout);
+  });
+
+  test('a keep-alive ends the timeout that each SDK states, so the stream waits on', async (t) => {
+    const { router, pause, resume } = await startPausable(t, '0.05');
+    await pause();
+    const streams = beginAll(router, { 'x-stainless-timeout': '1' });
+    await until('that time has passed', () => streams.every((stream) => stream.keepAlives() >= 30));
+    await resume();
+    for (const { api, outcome } of streams) assert.match(await outcome, /\w/, api);
   });
 });

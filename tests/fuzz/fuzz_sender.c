@@ -16,8 +16,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                             .tenant_terms = &terms,
                                             .tenant_terms_count = 1};
     static const char *const names[] = {
-        "x-smg-priority",  "x-llm-d-inference-objective", "x-dynamo-request-priority",
-        "x-smg-tenant-id", GV_SENDER_TTL_HEADER,          GV_SENDER_TTFT_HEADER};
+        "x-smg-priority",     "x-llm-d-inference-objective", "x-dynamo-request-priority",
+        "x-smg-tenant-id",    GV_SENDER_TTL_HEADER,          GV_SENDER_TTFT_HEADER,
+        "x-stainless-timeout"};
     struct gv_slice value = gv_slice_of(data, size);
     uint64_t ms = 0;
     GV_ASSERT(gv_duration_parse(value, &ms) ? ms <= GV_DURATION_MAX_MS : ms == 0);
@@ -31,6 +32,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         GV_ASSERT(sender.priority > GV_PRIORITY_SYSTEM && sender.priority < GV_PRIORITY_COUNT);
         GV_ASSERT(sender.weight > 0 && (sender.tenant != 0) == (tenant.len > 0));
         GV_ASSERT(limit.ms > 0 && limit.ms <= config.max_wait_ms);
+        GV_ASSERT(gv_sender_patience(&head, 0).ms <= ms);
         GV_ASSERT(sender.target_ms == (sender.weight > 1 ? 700 : 8000));
         GV_ASSERT(gv_sender_asked_target(&head) <= GV_TTFT_TARGET_MAX_MS);
     }

@@ -124,9 +124,92 @@ static void refusal_names_the_expected_wait_and_asks_back_within_a_minute(void)
     stop();
 }
 
+#define STATED "x-stainless-lang: js\r\nx-stainless-timeout: 1\r\n"
+
+static void start_is_refused_at_its_stated_timeout_on_every_route_and_keeps_its_place(void)
+{
+    int fds[2 * GV_ANSWERS_APIS];
+    start_in_order();
+    uint64_t sent_ms = gv_test_now_ms();
+    for (int i = 0; i < 2 * GV_ANSWERS_APIS; i++) {
+        fds[i] = POST(.user = i == 0 ? FIRST : LATER + i, .api = (enum gv_answers_api)(i / 2),
+                      .is_stream = i % 2 == 1, .headers = STATED);
+    }
+    for (int i = 0; i < 2 * GV_ANSWERS_APIS; i++) {
+        struct gv_reply reply = gv_talk_finish(fds[i]);
+        GV_ASSERT_THAT(gv_test_now_ms() - sent_ms, >=, 750);
+        GV_ASSERT_HEADER(&reply, "retry-after", "59");
+        GV_ASSERT_REPLY(reply, 429,
+                        "0.75 s by x-stainless-timeout, waiting for 'memory'; expect to wait");
+    }
+    GV_AWAIT_THAT(waiting(), ==, 0);
+    CU_ASSERT(retry_passes());
+    stop();
+}
+
+static void nearer_one_of_the_stated_timeout_and_the_queue_timeout_holds(void)
+{
+    init(1);
+    rig.config.trust_tenant_header = true;
+    rig.config.max_wait_ms = 1500;
+    start();
+    close_queue();
+    int patient = POST(.user = FIRST, .headers = "x-stainless-read-timeout: 600.0\r\n");
+    int hasty =
+        POST(.user = LATER, .headers = "x-smg-tenant-id: a\r\nx-stainless-read-timeout: 0.04\r\n");
+    struct gv_reply reply = gv_talk_finish(hasty);
+    GV_ASSERT_REPLY(reply, 429, "0.03 s by x-stainless-read-timeout");
+    reply = gv_talk_finish(patient);
+    GV_ASSERT_REPLY(reply, 429, "1.5 s by --max-wait-secs");
+    stop();
+}
+
+static int post_second_turn(const char *headers)
+{
+    static char body[4 * COLD_BYTES];
+    char news[2 * COLD_BYTES];
+    const char *first = body_of((struct ask){.user = FIRST});
+    gv_world_prompt(news, sizeof news, RETRY);
+    (void)snprintf(body, sizeof body,
+                   "%.*s,{\"role\":\"assistant\",\"content\":\"So?\"},{\"role\":\"user\","
+                   "\"content\":\"%s\"}]}",
+                   (int)strlen(first) - 2, first, news);
+    return gv_talk_post_with(rig.port, CHAT, headers, body);
+}
+
+/* The stream of Go's SDK comes last, so all others have outlasted their timeouts when it ends. The
+ * session's engine has left, so its second turn has to wait too. */
+static void all_wait_on_whose_timeout_is_reset_or_unknown_or_whose_session_has_begun(void)
+{
+    init(1);
+    rig.config.sse_keepalive_ms = 1;
+    start();
+    CU_ASSERT(is_answered(POST(.user = FIRST)));
+    (void)add_engine(GV_POOL_REGULAR);
+    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_DRAINING);
+    close_queue();
+    int fds[] = {post_second_turn(STATED), POST(.user = 4, .is_stream = true, .headers = STATED),
+                 POST(.user = 5, .is_stream = true, .headers = "x-stainless-read-timeout: 1\r\n"),
+                 POST(.user = 6, .headers = "x-stainless-timeout: NOT_GIVEN\r\n")};
+    GV_AWAIT_THAT(waiting(), ==, 4);
+    struct gv_reply reply =
+        gv_talk_finish(POST(.user = 7, .is_stream = true,
+                            .headers = "x-stainless-lang: go\r\nx-stainless-timeout: 2\r\n"));
+    GV_ASSERT_REPLY(reply, 200, "1.5 s by x-stainless-timeout");
+    CU_ASSERT_EQUAL(waiting(), 4);
+    gv_queues_suspend(rig.shared.queues, true);
+    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
+        CU_ASSERT(is_answered(fds[i]));
+    }
+    stop();
+}
+
 GV_SUITE("integration/waiting_places",
          GV_CASE(refusal_names_the_expected_wait_and_asks_back_within_a_minute),
          GV_CASE(retry_keeps_its_place_after_its_client_has_left),
          GV_CASE(retry_keeps_its_place_through_refusals_and_has_a_time_limit_of_its_own),
          GV_CASE(place_is_of_no_use_to_another_tenant),
-         GV_CASE(released_request_keeps_its_place_only_if_its_client_has_got_no_output))
+         GV_CASE(released_request_keeps_its_place_only_if_its_client_has_got_no_output),
+         GV_CASE(start_is_refused_at_its_stated_timeout_on_every_route_and_keeps_its_place),
+         GV_CASE(nearer_one_of_the_stated_timeout_and_the_queue_timeout_holds),
+         GV_CASE(all_wait_on_whose_timeout_is_reset_or_unknown_or_whose_session_has_begun))

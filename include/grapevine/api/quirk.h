@@ -20,6 +20,9 @@ enum gv_quirk {
     GV_QUIRK_COMPARES_MODEL,
     /* Anthropic's SDKs read the id of a request from the header `request-id`. */
     GV_QUIRK_READS_REQUEST_ID,
+    /* The timeout that the SDKs for Go and the JVM state covers a whole stream. That of the SDKs
+     * for TypeScript ends with the response head, and in Python every byte resets it. */
+    GV_QUIRK_TIMES_WHOLE_STREAM,
     /* Vercel's AI SDK up to 6 retries after a Messages error event only if it reports overload. */
     GV_QUIRK_RETRIES_ONLY_OVERLOAD
 };

@@ -175,7 +175,8 @@
     X(WAIT_LIMIT, 429, "rate_limit_error", "max_wait_exceeded",                                    \
       "no worker had capacity for this request within its maximum queue time",                     \
       "Admission control has queued the request for as long as --max-wait-secs, "                  \
-      "--tenant-max-wait-secs or the header `x-llm-d-inference-ttl` allows.",                      \
+      "--tenant-max-wait-secs or the header `x-llm-d-inference-ttl` allows, or until just "        \
+      "before the timeout that its SDK states.",                                                   \
       "Retry after `Retry-After`. Add engines, or allow a longer queue time.")                     \
     X(HEAD_TOO_BIG, 431, "invalid_request_error", "header_too_large",                              \
       "the request head is too large",                                                             \

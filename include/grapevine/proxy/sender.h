@@ -14,10 +14,14 @@
 
 #define GV_SENDER_TTL_HEADER  "x-llm-d-inference-ttl"
 #define GV_SENDER_TTFT_HEADER "x-llm-d-slo-ttft-ms"
+/* Limit of queues, in milliseconds: How long before the timeout that its client states a queued
+ * start gets 429. Beyond: A timeout under four times this is cut by a quarter instead. */
+#define GV_SENDER_TIMEOUT_LEAD_MS 1000u
 
 struct gv_wait_limit {
     uint64_t ms;        /* the longest total wait; 0: no limit */
     const char *source; /* static: the name of the header field or option that sets the limit */
+    bool is_clients;    /* a header field sets it */
 };
 
 /** The tenant that a header field names, borrowed from `head`. Empty without
@@ -43,6 +47,12 @@ struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice te
  * --tenant-max-wait-secs and --max-wait-secs. */
 struct gv_wait_limit gv_sender_wait_limit(const struct gv_config *config, struct gv_slice tenant,
                                           const struct gv_head *head);
+
+/** The time from the end of its body at which a request must be answered, for the answer to reach
+ * the client before a timeout that the client's SDK states. `keep_alive_ms` is when the request
+ * gets its first keep-alive, or 0 if it gets none. A timeout that this ends or resets sets no
+ * limit. */
+struct gv_wait_limit gv_sender_patience(const struct gv_head *head, uint64_t keep_alive_ms);
 
 /** The routing key of the request's session; empty: it has none. Borrowed from `head`. */
 struct gv_slice gv_sender_routing_key(const struct gv_config *config, const struct gv_head *head);

@@ -20,6 +20,9 @@ static const struct sign {
     {GV_QUIRK_COMPARES_MODEL, "", "x-claude-code-session-id", NULL},
     {GV_QUIRK_READS_REQUEST_ID, "/v1/messages", NULL, NULL},
     {GV_QUIRK_READS_REQUEST_ID, "", "anthropic-version", NULL},
+    {GV_QUIRK_TIMES_WHOLE_STREAM, "", "x-stainless-lang", "go"},
+    {GV_QUIRK_TIMES_WHOLE_STREAM, "", "x-stainless-lang", "java"},
+    {GV_QUIRK_TIMES_WHOLE_STREAM, "", "x-stainless-lang", "kotlin"},
     {GV_QUIRK_RETRIES_ONLY_OVERLOAD, "/v1/messages", "user-agent", "ai-sdk"},
 };
 

@@ -4,8 +4,6 @@
 #include "grapevine/proxy/telemetry/failure_tally.h"
 #include "proxy/read/limits/tenant_limits.h"
 
-#include <string.h>
-
 /* A request that ended at the node's own limits has not got as far as the queues. */
 static struct gv_sender sender_of(const struct gv_request *request)
 {
@@ -39,8 +37,7 @@ static bool is_ended_by_client(const struct gv_request *request,
                                const struct gv_access_record *record)
 {
     return record->outcome == GV_OUTCOME_CLIENT_GONE ||
-           (record->problem == GV_PROBLEM_WAIT_LIMIT &&
-            strcmp(request->queueing.limit.source, GV_SENDER_TTL_HEADER) == 0);
+           (record->problem == GV_PROBLEM_WAIT_LIMIT && request->queueing.limit.is_clients);
 }
 
 struct gv_ttft_reading gv_ttft_reading_of(const struct gv_request *request,

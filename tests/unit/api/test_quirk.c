@@ -20,7 +20,11 @@ static void each_client_has_its_quirks_only(void)
     } rows[] = {
         {"/v1/responses", "User-Agent", "OpenAI/Python 3.72.0", 0},
         {"/v1/responses", "X-Stainless-Lang", "python", 0},
-        {"/v1/responses", "X-Stainless-Lang", "go", BIT(FAILS_ON_EMPTY_EVENT)},
+        {"/v1/responses", "X-Stainless-Lang", "go",
+         BIT(FAILS_ON_EMPTY_EVENT) | BIT(TIMES_WHOLE_STREAM)},
+        {"/v1/responses", "X-Stainless-Lang", "js", 0},
+        {"/v1/responses", "X-Stainless-Lang", "java", BIT(TIMES_WHOLE_STREAM)},
+        {"/v1/responses", "X-Stainless-Lang", "kotlin", BIT(TIMES_WHOLE_STREAM)},
         {"/v1/responses", "User-Agent", "OpenAI/Go 3.40.0", BIT(FAILS_ON_EMPTY_EVENT)},
         {"/v1/responses", "User-Agent", "ai/6 ai-sdk/provider-utils/4", 0},
         {"/v1/models", "anthropic-version", "2023-06-01", BIT(READS_REQUEST_ID)},

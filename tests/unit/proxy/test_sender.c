@@ -181,10 +181,58 @@ static void header_asks_for_a_target_in_milliseconds_up_to_the_limit(void)
                     9);
 }
 
+#define TIMEOUT "x-stainless-timeout"
+#define READ    "x-stainless-read-timeout"
+#define LANG    "x-stainless-lang"
+
+static void stated_timeout_is_a_limit_unless_a_keep_alive_ends_or_resets_it(void)
+{
+    static const struct {
+        const char *texts[7];
+        uint64_t keep_alive_ms, ms;
+        const char *source;
+    } rows[] = {{{LANG, "js", TIMEOUT, "600"}, 0, 599000, TIMEOUT},
+                {{LANG, "js", TIMEOUT, "600"}, 15000, 0, ""},
+                {{LANG, "js", TIMEOUT, "16"}, 15000, 15000, TIMEOUT},
+                {{LANG, "js", TIMEOUT, "16"}, 14999, 0, ""},
+                {{LANG, "python", READ, "600.0"}, 0, 599000, READ},
+                {{LANG, "python", TIMEOUT, "600", READ, "600"}, 15000, 0, ""},
+                {{LANG, "python", TIMEOUT, "NOT_GIVEN", READ, "7.5"}, 15000, 6500, READ},
+                {{LANG, "go", TIMEOUT, "600"}, 15000, 599000, TIMEOUT},
+                {{LANG, "java", TIMEOUT, "600", READ, "60"}, 15000, 599000, TIMEOUT},
+                {{LANG, "java", TIMEOUT, "600", READ, "60"}, 0, 59000, READ},
+                {{LANG, "unknown", TIMEOUT, "600"}, 15000, 0, ""},
+                {{LANG, "go"}, 0, 0, ""},
+                {{READ, "4.004"}, 0, 4004 - GV_SENDER_TIMEOUT_LEAD_MS, READ},
+                {{READ, "3.996"}, 0, 2997, READ},
+                {{READ, "0.001"}, 0, 1, READ}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_wait_limit limit =
+            gv_sender_patience(head_of(rows[i].texts), rows[i].keep_alive_ms);
+        CU_ASSERT_EQUAL(limit.ms, rows[i].ms);
+        CU_ASSERT_STRING_EQUAL(limit.source, rows[i].source);
+        CU_ASSERT_EQUAL(limit.is_clients, rows[i].ms > 0);
+    }
+}
+
+static void timeout_that_is_no_positive_number_is_ignored(void)
+{
+    static const char *const values[] = {"",    "0",   "0.0",   "-5",  "None", "NOT_GIVEN", "inf",
+                                         "nan", "NaN", "1e-05", "5,5", "5 5",  "."};
+    for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
+        CU_ASSERT_EQUAL(gv_sender_patience(HEAD(TIMEOUT, values[i], READ, values[i]), 0).ms, 0);
+    }
+    /* A number beyond 64 bits does not wrap around to a short time. */
+    uint64_t ms = gv_sender_patience(HEAD(TIMEOUT, "18446744073709551617"), 0).ms;
+    CU_ASSERT(ms == 0 || ms > 86400000);
+}
+
 GV_SUITE("proxy/sender", GV_CASE(first_header_that_can_be_read_names_the_class),
          GV_CASE(by_default_tenants_cannot_raise_their_class_and_others_up_to_interactive),
          GV_CASE(highest_class_of_the_operator_holds_for_all_without_their_own),
          GV_CASE(header_names_a_tenant_only_if_the_operator_trusts_that_header),
          GV_CASE(target_of_a_tenant_replaces_that_of_the_node),
          GV_CASE(header_asks_for_a_target_in_milliseconds_up_to_the_limit),
-         GV_CASE(shortest_limit_of_client_tenant_and_operator_holds))
+         GV_CASE(shortest_limit_of_client_tenant_and_operator_holds),
+         GV_CASE(stated_timeout_is_a_limit_unless_a_keep_alive_ends_or_resets_it),
+         GV_CASE(timeout_that_is_no_positive_number_is_ignored))

@@ -11,6 +11,7 @@
 #include "proxy/read/body.h"
 #include "proxy/read/limits/gate.h"
 #include "proxy/read/limits/tenant_limits.h"
+#include "proxy/relay/keep_alive.h"
 #include "proxy/retry/exclusion.h"
 
 static_assert(2 * GV_QUEUEING_RETRY_AFTER_MAX_S * 1000 <= GV_QUEUE_PLACE_MS,
@@ -134,9 +135,12 @@ static void set_state(struct gv_request *request, enum gv_queueing_state state)
 static void begin_wait(struct gv_request *request)
 {
     struct gv_queueing *queueing = &request->queueing;
+    const struct gv_config *config = request->proxy->shared->config;
+    const struct gv_head *head = &request->client->head;
     queueing->began_us = gv_clock_us();
-    queueing->limit = gv_sender_wait_limit(request->proxy->shared->config, queueing->tenant,
-                                           &request->client->head);
+    queueing->limit = gv_sender_wait_limit(config, queueing->tenant, head);
+    queueing->patience =
+        gv_sender_patience(head, gv_keep_alive_is_on(request) ? config->sse_keepalive_ms : 0);
     gv_queue_metrics_begin(queueing->queued.sender.priority, queueing->reason);
 }
 
@@ -179,9 +183,39 @@ static uint64_t expected_wait_s(const struct gv_request *request)
     return wait_ms > 1000 ? (wait_ms + 500) / 1000 : 1;
 }
 
-static enum gv_problem refuse(struct gv_request *request)
+/* A turn of a begun task goes before all starts, so it is left to its client's own timeout. The
+ * retry after that takes its place within a second or so, whereas `Retry-After` could keep it away
+ * for a minute. */
+static bool is_start(const struct gv_request *request)
+{
+    return !request->plan.session.is_begun;
+}
+
+static uint64_t left_of(const struct gv_wait_limit *limit, uint64_t used_us)
+{
+    uint64_t used_ms = used_us / 1000;
+    return limit->ms == 0 ? UINT64_MAX : limit->ms > used_ms ? limit->ms - used_ms : 0;
+}
+
+/* Returns the limit that ends the wait first, and sets `*left_ms`. The client's timer also runs
+ * while the request is not queued. A request may turn out to be no start while it waits. */
+static struct gv_wait_limit nearest_limit(const struct gv_request *request, uint64_t *left_ms)
+{
+    const struct gv_queueing *queueing = &request->queueing;
+    uint64_t now_us = gv_clock_us();
+    uint64_t queue_ms =
+        left_of(&queueing->limit, queueing->waited_us + now_us - queueing->began_us);
+    uint64_t client_ms = is_start(request)
+                             ? left_of(&queueing->patience, now_us - request->client->started_us)
+                             : UINT64_MAX;
+    *left_ms = client_ms < queue_ms ? client_ms : queue_ms;
+    return client_ms < queue_ms ? queueing->patience : queueing->limit;
+}
+
+static enum gv_problem refuse(struct gv_request *request, struct gv_wait_limit limit)
 {
     struct gv_queueing *queueing = &request->queueing;
+    queueing->limit = limit;
     uint64_t wait_s = expected_wait_s(request);
     request->client->retry_after_s =
         wait_s < GV_QUEUEING_RETRY_AFTER_MAX_S ? (uint32_t)wait_s : GV_QUEUEING_RETRY_AFTER_MAX_S;
@@ -218,16 +252,12 @@ static enum gv_problem wait_or_refuse(struct gv_request *request, enum gv_queuei
         return shed(request);
     }
     uint64_t now_ms = gv_request_now_ms(request);
-    uint64_t pause_ms = GV_QUEUEING_POLL_MS;
-    if (queueing->limit.ms > 0) {
-        uint64_t waited_ms = (queueing->waited_us + gv_clock_us() - queueing->began_us) / 1000;
-        if (waited_ms >= queueing->limit.ms) {
-            return refuse(request);
-        }
-        uint64_t left_ms = queueing->limit.ms - waited_ms;
-        pause_ms = left_ms < pause_ms ? left_ms : pause_ms;
+    uint64_t left_ms;
+    struct gv_wait_limit limit = nearest_limit(request, &left_ms);
+    if (left_ms == 0) {
+        return refuse(request, limit);
     }
-    queueing->tick_at_ms = now_ms + pause_ms;
+    queueing->tick_at_ms = now_ms + (left_ms < GV_QUEUEING_POLL_MS ? left_ms : GV_QUEUEING_POLL_MS);
     if (state == GV_QUEUEING_PARKED) {
         gv_wait_for_worker(request, queueing->tick_at_ms);
     } else if (again_ms > 0) {

@@ -60,12 +60,13 @@ struct gv_queueing {
     struct gv_metric *service; /* counts the tokens served to the tenant; NULL: no tenant */
     const char *reason;        /* static: what the request last waited for; NULL: it never waited */
     char tenant_name[GV_TENANT_NAME_MAX]; /* a copy of `tenant` for display; may be truncated */
-    struct gv_wait_limit limit;
-    uint64_t began_us;         /* when the current or last wait began */
-    uint64_t waited_us;        /* the total length of the waits that have ended */
-    uint64_t last_us;          /* the length of the last wait that has ended */
-    uint64_t parked_at_ms;     /* meaningful while PARKED */
-    uint64_t parked_before_ms; /* the total length of the earlier times in that state */
+    struct gv_wait_limit limit;    /* of the queue time; after a refusal, the one that caused it */
+    struct gv_wait_limit patience; /* see gv_sender_patience() */
+    uint64_t began_us;             /* when the current or last wait began */
+    uint64_t waited_us;            /* the total length of the waits that have ended */
+    uint64_t last_us;              /* the length of the last wait that has ended */
+    uint64_t parked_at_ms;         /* meaningful while PARKED */
+    uint64_t parked_before_ms;     /* the total length of the earlier times in that state */
 };
 
 static inline bool gv_queueing_is_waiting(const struct gv_queueing *queueing)

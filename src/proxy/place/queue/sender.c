@@ -1,6 +1,7 @@
 /* sender.c - see sender.h. */
 #include "grapevine/proxy/sender.h"
 
+#include "grapevine/api/quirk.h"
 #include "grapevine/http/duration.h"
 
 struct gv_slice gv_sender_named_tenant(const struct gv_config *config, const struct gv_head *head)
@@ -89,10 +90,10 @@ struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice te
                               .target_ms = own_ms > 0 ? own_ms : (uint32_t)config->ttft_target_ms};
 }
 
-static void shorten(struct gv_wait_limit *limit, uint64_t ms, const char *source)
+static void shorten(struct gv_wait_limit *limit, uint64_t ms, const char *source, bool is_clients)
 {
     if (ms > 0 && (limit->ms == 0 || ms < limit->ms)) {
-        *limit = (struct gv_wait_limit){ms, source};
+        *limit = (struct gv_wait_limit){ms, source, is_clients};
     }
 }
 
@@ -103,9 +104,35 @@ struct gv_wait_limit gv_sender_wait_limit(const struct gv_config *config, struct
     struct gv_wait_limit limit = {.source = ""};
     uint64_t asked_ms = 0;
     (void)gv_duration_parse(gv_head_find(head, GV_SENDER_TTL_HEADER), &asked_ms);
-    shorten(&limit, config->max_wait_ms, "--max-wait-secs");
-    shorten(&limit, terms != NULL ? terms->max_wait_ms : 0, "--tenant-max-wait-secs");
-    shorten(&limit, asked_ms, GV_SENDER_TTL_HEADER);
+    shorten(&limit, config->max_wait_ms, "--max-wait-secs", false);
+    shorten(&limit, terms != NULL ? terms->max_wait_ms : 0, "--tenant-max-wait-secs", false);
+    shorten(&limit, asked_ms, GV_SENDER_TTL_HEADER, true);
+    return limit;
+}
+
+/* The client's timer has started before the request arrived, and the answer has to travel too.
+ * Returns 0 for the words that the SDKs for Python send in place of a number, such as "None". */
+static uint64_t time_to_answer_ms(const struct gv_head *head, const char *name)
+{
+    uint64_t ms = 0;
+    (void)gv_duration_parse(gv_head_find(head, name), &ms);
+    return ms - (ms / 4 < GV_SENDER_TIMEOUT_LEAD_MS ? ms / 4 : GV_SENDER_TIMEOUT_LEAD_MS);
+}
+
+struct gv_wait_limit gv_sender_patience(const struct gv_head *head, uint64_t keep_alive_ms)
+{
+    static const struct {
+        const char *name;
+        bool may_cover_stream;
+    } headers[] = {{"x-stainless-timeout", true}, {"x-stainless-read-timeout", false}};
+    struct gv_wait_limit limit = {.source = ""};
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
+        uint64_t ms = time_to_answer_ms(head, headers[i].name);
+        if (keep_alive_ms == 0 || keep_alive_ms >= ms ||
+            (headers[i].may_cover_stream && gv_quirk_applies(GV_QUIRK_TIMES_WHOLE_STREAM, head))) {
+            shorten(&limit, ms, headers[i].name, true);
+        }
+    }
     return limit;
 }
 
