@@ -103,7 +103,16 @@ static bool read_weight(const char *text, struct gv_tenant_terms *terms, bool *w
            terms->weight >= GV_TERMS_WEIGHT_MIN;
 }
 
-static bool read_class(const char *text, struct gv_tenant_terms *terms, bool *was_given)
+/* The highest classes have been read by now. */
+static bool read_usual_class(const char *text, struct gv_tenant_terms *terms, bool *was_given)
+{
+    *was_given = terms->usual_class < GV_PRIORITY_COUNT;
+    terms->usual_class = gv_terms_class(gv_slice_text(text));
+    return terms->usual_class < GV_PRIORITY_COUNT &&
+           (terms->max_class == GV_PRIORITY_COUNT || terms->usual_class >= terms->max_class);
+}
+
+static bool read_max_class(const char *text, struct gv_tenant_terms *terms, bool *was_given)
 {
     *was_given = terms->max_class < GV_PRIORITY_COUNT;
     terms->max_class = gv_terms_class(gv_slice_text(text));
@@ -158,6 +167,7 @@ static void list_tenants(struct gv_config *config, const struct column *column,
     size_t count = 0;
     for (; column < end; column++) {
         for (size_t i = 0; i < column->list->count; i++) {
+            terms[count].usual_class = GV_PRIORITY_COUNT;
             terms[count].max_class = GV_PRIORITY_COUNT;
             count += gv_tenant_split(column->list->items[i], '=', terms[count].name) != NULL;
         }
@@ -213,8 +223,11 @@ static void check_tenants(struct gv_loading *loading)
     const struct column columns[] = {
         {"--tenant-weight", &config->tenant_weights, read_weight,
          "NAME=WEIGHT with a weight from 0.001 to 1000", NULL},
-        {"--tenant-max-class", &config->tenant_max_classes, read_class,
+        {"--tenant-max-class", &config->tenant_max_classes, read_max_class,
          "NAME=CLASS with the class " CLASSES, NULL},
+        {"--tenant-class", &config->tenant_classes, read_usual_class,
+         "NAME=CLASS with the class " CLASSES ", and none above the tenant's --tenant-max-class",
+         NULL},
         {"--tenant-max-wait-secs", &config->tenant_max_waits, read_wait,
          "NAME=SECONDS with a time above 0 and up to a week, such as chat=30 or chat=5m", NULL},
         {"--tenant-ttft-target-secs", &config->tenant_ttft_targets, read_target,

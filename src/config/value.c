@@ -521,6 +521,7 @@ void gv_config_drop_tenants(struct gv_config *config)
     gv_config_clear_list(&config->tenant_rate_limits);
     gv_config_clear_list(&config->tenant_token_limits);
     gv_config_clear_list(&config->tenant_weights);
+    gv_config_clear_list(&config->tenant_classes);
     gv_config_clear_list(&config->tenant_max_classes);
     gv_config_clear_list(&config->tenant_max_waits);
     gv_config_clear_list(&config->tenant_ttft_targets);

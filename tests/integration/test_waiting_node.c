@@ -100,6 +100,35 @@ static void reload_that_turns_admission_off_ends_the_wait_for_a_paused_engine(vo
     gv_world_end(&world);
 }
 
+#define TENANTS                                                                                    \
+    "tenant_api_keys: ['chat:c', 'evals:e']\ntenant_max_class: [chat=interactive, evals=bulk]\n"
+
+static void expect_class(struct gv_world_node *node, const char *tenant, const char *class_name)
+{
+    char text[128];
+    (void)snprintf(text, sizeof text,
+                   "Authorization: Bearer %c\r\nx-llm-d-inference-ttl: 1ms\r\nx-request-id: %s\r\n",
+                   tenant[0], class_name);
+    CU_ASSERT_EQUAL(gv_talk_finish(send_chat(node, text)).status, 429);
+    (void)snprintf(text, sizeof text, "request_id=%s", class_name);
+    expect_line(node, text, tenant, class_name);
+}
+
+static void request_without_a_header_has_the_class_of_its_tenant_as_last_loaded(void)
+{
+    const char *path = "/grapevine/v1/explain?tenant=chat";
+    struct gv_world_node *node = start_paused(TENANTS);
+    CU_ASSERT(admin_says(node, path, chat_body("a", 9), "\"class\":\"interactive\""));
+    expect_class(node, "chat", "interactive");
+    expect_class(node, "evals", "bulk");
+    (void)gv_test_file("node.yaml", TENANTS "tenant_class: [chat=default]\n");
+    gv_process_signal(&node->process, SIGHUP);
+    GV_AWAIT(admin_says(node, path, chat_body("a", 9), "\"class\":\"default\""));
+    expect_class(node, "chat", "default");
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/waiting_node",
          GV_CASE(operator_sees_who_has_waited_for_how_long_and_for_what),
-         GV_CASE(reload_that_turns_admission_off_ends_the_wait_for_a_paused_engine))
+         GV_CASE(reload_that_turns_admission_off_ends_the_wait_for_a_paused_engine),
+         GV_CASE(request_without_a_header_has_the_class_of_its_tenant_as_last_loaded))

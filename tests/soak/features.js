@@ -100,6 +100,7 @@ export const optionsOf = (models, clientCount) => ({
   tenant_rate_limit: ['thrifty=5'],
   tenant_cache_group: ['beta=staff', 'narrow=staff'],
   tenant_weight: ['acme=3'],
+  tenant_class: ['acme=interactive'],
   ttft_target_secs: 2,
   tenant_ttft_target_secs: ['acme=0.3', 'beta=30'],
   tenant_models: [...LISTS, 'thrifty=*,cloud'],

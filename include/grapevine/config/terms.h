@@ -1,6 +1,6 @@
 /*
  * terms.h - the terms on which requests wait for room at a worker (routing/admission/queues.h), as
- * the operator has set them: weights, highest priority classes, longest waits and TTFT targets. The
+ * the operator has set them: weights, priority classes, longest waits and TTFT targets. The
  * same table has the groups of tenants that share cached prefixes.
  *
  * The functions read a configuration that is valid. Pure.
@@ -24,6 +24,7 @@
 struct gv_tenant_terms {
     char name[GV_TENANT_NAME_MAX];
     double weight;                        /* 0: none is given */
+    enum gv_priority usual_class;         /* GV_PRIORITY_COUNT: none is given */
     enum gv_priority max_class;           /* GV_PRIORITY_COUNT: none is given */
     uint64_t max_wait_ms;                 /* 0: none is given */
     uint32_t ttft_target_ms;              /* 0: none is given */

@@ -28,7 +28,7 @@ struct gv_wait_limit {
  * --trust-tenant-header. */
 struct gv_slice gv_sender_named_tenant(const struct gv_config *config, const struct gv_head *head);
 
-/** The class that the header fields ask for; GV_PRIORITY_DEFAULT if they ask for none. */
+/** The class that the header fields ask for; GV_PRIORITY_COUNT if they ask for none. */
 enum gv_priority gv_sender_asked_class(const struct gv_config *config, const struct gv_head *head);
 
 /** The TTFT target in a value of GV_SENDER_TTFT_HEADER, at most GV_TTFT_TARGET_MAX_MS; 0: none. */
@@ -38,8 +38,9 @@ uint32_t gv_sender_parse_target(struct gv_slice value);
 uint32_t gv_sender_asked_target(const struct gv_head *head);
 
 /** The tenant, weight and class by which the queues order a request of `tenant` (empty: none). The
- * class is `asked`, or the highest class that the tenant may use if `asked` is above that. It
- * has the operator's TTFT target; the caller adds the client's. */
+ * class is `asked`, or the highest class that the tenant may use if `asked` is above that, or
+ * the tenant's usual one for GV_PRIORITY_COUNT. It has the operator's TTFT target; the caller adds
+ * the client's. */
 struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice tenant,
                               enum gv_priority asked);
 

@@ -122,10 +122,8 @@ static bool describe_queue(struct gv_explain *explain, const struct gv_proxy_sha
                            struct gv_explain_headers headers, struct gv_placement_query *query)
 {
     const char *key = query->plan->legs[0].key;
-    enum gv_priority asked = gv_terms_class(headers.priority);
     struct gv_queued queued = {
-        .sender = gv_sender_of(shared->config, headers.tenant,
-                               asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT),
+        .sender = gv_sender_of(shared->config, headers.tenant, gv_terms_class(headers.priority)),
         .fingerprint = gv_plan_fingerprint(query->plan)};
     queued.sender.asked_ms = gv_sender_parse_target(headers.slo_ttft_ms);
     explain->wait.target_ms = gv_sender_target_ms(&queued.sender);

@@ -51,6 +51,10 @@ static void terms_are_checked_on_both_sides_of_their_limits(void)
     }
     refuses(FLAGS(TRUST, "--tenant-max-wait-secs", "a=0"), "is not NAME=SECONDS");
     refuses(FLAGS(TRUST, "--tenant-max-wait-secs", "a=604801"), "is not NAME=SECONDS");
+    refuses(FLAGS(TRUST, "--tenant-class", "a=high"), "is not NAME=CLASS");
+    refuses(FLAGS(TRUST, "--tenant-class", "a=bulk", "a=bulk"), "'a' is given twice");
+    refuses(FLAGS(TRUST, "--tenant-class", "a=default", "--tenant-max-class", "a=bulk"),
+            "none above the tenant's --tenant-max-class");
     refuses(FLAGS(TRUST, "--tenant-max-class", "a=high"), "is not NAME=CLASS");
     refuses(FLAGS(TRUST, "--tenant-max-class", "a=bulk", "a=bulk"), "'a' is given twice");
     refuses(FLAGS("--tenant-api-keys", "b:sk", "--tenant-weight", "a=1"),

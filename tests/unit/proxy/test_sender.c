@@ -38,9 +38,9 @@ static enum gv_priority granted(const char *tenant, enum gv_priority asked)
 static void first_header_that_can_be_read_names_the_class(void)
 {
     configure(FLAGS("--objective-class", "batch=bulk", "batch-now=Interactive", "bulk=default"));
-    CU_ASSERT_EQUAL(ASKED("other", "bulk"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED("other", "bulk"), GV_PRIORITY_COUNT);
     CU_ASSERT_EQUAL(ASKED(SMG, "SYSTEM"), GV_PRIORITY_SYSTEM);
-    CU_ASSERT_EQUAL(ASKED(SMG, "batch"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(SMG, "batch"), GV_PRIORITY_COUNT);
     CU_ASSERT_EQUAL(ASKED(OBJECTIVE, "batch"), GV_PRIORITY_BULK);
     CU_ASSERT_EQUAL(ASKED(OBJECTIVE, "batch-now"), GV_PRIORITY_INTERACTIVE);
     CU_ASSERT_EQUAL(ASKED(OBJECTIVE, "bulk"), GV_PRIORITY_DEFAULT);
@@ -49,7 +49,7 @@ static void first_header_that_can_be_read_names_the_class(void)
     CU_ASSERT_EQUAL(ASKED(DYNAMO, "+7"), GV_PRIORITY_INTERACTIVE);
     CU_ASSERT_EQUAL(ASKED(DYNAMO, "-0"), GV_PRIORITY_DEFAULT);
     CU_ASSERT_EQUAL(ASKED(DYNAMO, "-1"), GV_PRIORITY_BULK);
-    CU_ASSERT_EQUAL(ASKED(DYNAMO, "-"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "-"), GV_PRIORITY_COUNT);
     CU_ASSERT_EQUAL(ASKED(DYNAMO, "1", OBJECTIVE, "batch", SMG, "default"), GV_PRIORITY_DEFAULT);
     CU_ASSERT_EQUAL(ASKED(DYNAMO, "1", OBJECTIVE, "batch", SMG, "?"), GV_PRIORITY_BULK);
     CU_ASSERT_EQUAL(ASKED(DYNAMO, "1", OBJECTIVE, "?", SMG, ""), GV_PRIORITY_INTERACTIVE);
@@ -227,6 +227,33 @@ static void timeout_that_is_no_positive_number_is_ignored(void)
     CU_ASSERT(ms == 0 || ms > 86400000);
 }
 
+static void request_that_asks_for_no_class_gets_that_of_its_tenant(void)
+{
+    static const struct {
+        const char *tenant, *max_class;
+        enum gv_priority usual, highest;
+    } rows[] = {{"", "auto", GV_PRIORITY_DEFAULT, GV_PRIORITY_INTERACTIVE},
+                {"other", "auto", GV_PRIORITY_DEFAULT, GV_PRIORITY_DEFAULT},
+                {"other", "system", GV_PRIORITY_DEFAULT, GV_PRIORITY_SYSTEM},
+                {"other", "bulk", GV_PRIORITY_BULK, GV_PRIORITY_BULK},
+                {"chat", "auto", GV_PRIORITY_INTERACTIVE, GV_PRIORITY_INTERACTIVE},
+                {"evals", "auto", GV_PRIORITY_BULK, GV_PRIORITY_BULK},
+                {"ops", "auto", GV_PRIORITY_DEFAULT, GV_PRIORITY_SYSTEM},
+                {"ide", "bulk", GV_PRIORITY_INTERACTIVE, GV_PRIORITY_INTERACTIVE},
+                {"ide", "system", GV_PRIORITY_INTERACTIVE, GV_PRIORITY_SYSTEM},
+                {"night", "auto", GV_PRIORITY_BULK, GV_PRIORITY_DEFAULT}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        configure(FLAGS("--trust-tenant-header", "--max-class", rows[i].max_class,
+                        "--tenant-max-class", "chat=interactive", "evals=bulk", "ops=system",
+                        "--tenant-class", "ops=default", "ide=interactive", "night=bulk",
+                        "evals=bulk"));
+        CU_ASSERT_EQUAL(granted(rows[i].tenant, GV_PRIORITY_COUNT), rows[i].usual);
+        CU_ASSERT_EQUAL(granted(rows[i].tenant, GV_PRIORITY_SYSTEM), rows[i].highest);
+        CU_ASSERT_EQUAL(granted(rows[i].tenant, GV_PRIORITY_BULK), GV_PRIORITY_BULK);
+        done(&run);
+    }
+}
+
 GV_SUITE("proxy/sender", GV_CASE(first_header_that_can_be_read_names_the_class),
          GV_CASE(by_default_tenants_cannot_raise_their_class_and_others_up_to_interactive),
          GV_CASE(highest_class_of_the_operator_holds_for_all_without_their_own),
@@ -235,4 +262,5 @@ GV_SUITE("proxy/sender", GV_CASE(first_header_that_can_be_read_names_the_class),
          GV_CASE(header_asks_for_a_target_in_milliseconds_up_to_the_limit),
          GV_CASE(shortest_limit_of_client_tenant_and_operator_holds),
          GV_CASE(stated_timeout_is_a_limit_unless_a_keep_alive_ends_or_resets_it),
-         GV_CASE(timeout_that_is_no_positive_number_is_ignored))
+         GV_CASE(timeout_that_is_no_positive_number_is_ignored),
+         GV_CASE(request_that_asks_for_no_class_gets_that_of_its_tenant))

@@ -36,11 +36,11 @@ static void init_queueing(struct gv_request *request)
     const struct gv_client *client = request->client;
     queueing->key = request->plan.legs[0].key;
     queueing->tenant = gv_tenant_limits_tenant(request);
-    queueing->queued.sender =
-        gv_sender_of(config, queueing->tenant, gv_sender_asked_class(config, &client->head));
+    enum gv_priority asked = gv_sender_asked_class(config, &client->head);
+    queueing->queued.sender = gv_sender_of(config, queueing->tenant, asked);
     queueing->queued.sender.asked_ms = gv_sender_asked_target(&client->head);
-    if (client->tenant != NULL && client->tenant->is_named_by_peer) { /* the peer has limited it */
-        queueing->queued.sender.priority = gv_sender_asked_class(config, &client->head);
+    if (client->tenant != NULL && client->tenant->is_named_by_peer && asked < GV_PRIORITY_COUNT) {
+        queueing->queued.sender.priority = asked; /* the peer has limited it */
     }
     queueing->computes_nothing = !gv_route_needs_slot(request->route);
     queueing->queued.on_first = on_first;

@@ -59,7 +59,7 @@ enum gv_priority gv_sender_asked_class(const struct gv_config *config, const str
         value = gv_head_find(head, "x-dynamo-request-priority");
         asked = value.len > 0 ? class_of_number(value) : asked;
     }
-    return asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT;
+    return asked;
 }
 
 uint32_t gv_sender_parse_target(struct gv_slice value)
@@ -76,17 +76,30 @@ uint32_t gv_sender_asked_target(const struct gv_head *head)
     return gv_sender_parse_target(value.len > 0 ? value : gv_head_find(head, "x-slo-ttft-ms"));
 }
 
+/* A higher class has a lower number, and GV_PRIORITY_COUNT stands for none. Agents send no header,
+ * so a tenant whose highest class alone is given has that class. */
+static enum gv_priority grant_class(const struct gv_config *config, bool is_tenant,
+                                    const struct gv_tenant_terms *terms, enum gv_priority asked)
+{
+    enum gv_priority usual = terms != NULL ? terms->usual_class : GV_PRIORITY_COUNT;
+    enum gv_priority highest = terms != NULL ? terms->max_class : GV_PRIORITY_COUNT;
+    usual = usual < GV_PRIORITY_COUNT ? usual : highest;
+    highest = highest < GV_PRIORITY_COUNT ? highest : gv_terms_max_class(config, is_tenant);
+    highest = usual < highest ? usual : highest;
+    if (asked == GV_PRIORITY_COUNT) {
+        asked = usual < GV_PRIORITY_COUNT ? usual : GV_PRIORITY_DEFAULT;
+    }
+    return asked > highest ? asked : highest;
+}
+
 struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice tenant,
                               enum gv_priority asked)
 {
     const struct gv_tenant_terms *terms = tenant.len > 0 ? gv_terms_find(config, tenant) : NULL;
-    enum gv_priority highest = terms != NULL && terms->max_class < GV_PRIORITY_COUNT
-                                   ? terms->max_class
-                                   : gv_terms_max_class(config, tenant.len > 0);
     uint32_t own_ms = terms != NULL ? terms->ttft_target_ms : 0;
     return (struct gv_sender){.tenant = gv_queues_tenant(tenant),
                               .weight = terms != NULL && terms->weight > 0 ? terms->weight : 1,
-                              .priority = asked > highest ? asked : highest,
+                              .priority = grant_class(config, tenant.len > 0, terms, asked),
                               .target_ms = own_ms > 0 ? own_ms : (uint32_t)config->ttft_target_ms};
 }
 

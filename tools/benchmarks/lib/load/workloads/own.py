@@ -114,7 +114,7 @@ class Tenants(Crowd):
         users = round(stage.point.load / 3)
         return {
             "a": (replace(self.agents, users=users, writer=writer), of("a", 0)),
-            "b": (replace(self.agents, users=2 * users, writer=writer), of("b", 1)),
+            "b": (replace(self.agents, users=2 * users, writer=writer), of("b", 1, "x-smg-priority: default")),
             # A third tenant would go first by its share alone, whatever its class.
             "interactive": (replace(self.chats, writer=writer), of("b", 2, "x-smg-priority: interactive")),
         }
