@@ -156,6 +156,33 @@ test('subagents that share a header are sessions of their own', async (t) => {
   expectSessions(await play([0, 1, 2].map((i) => withHeaders(agent(CHAT, 'none', i), { 'x-session-id': 'one' })), 4));
 });
 
+test('subagents that fork from one history have begun at once, and become sessions of their own', async (t) => {
+  const { nodes, ask } = await start(t);
+  const families = Object.keys(BODIES).flatMap((path) => [1, 2, 3].map((turns) => {
+    const seed = `${path} ${turns}`;
+    const forks = Array.from({ length: drawn(seed, 3, 5) }, () => []);
+    const history = dialogOf(seed, turns - 1, 900);
+    const order = forks.flatMap((_, fork) => [0, 1, 2].map((turn) => [drawn(`${seed} ${fork} ${turn}`, 0, 999), fork]))
+      .sort(([one], [other]) => one - other).map(([, fork]) => fork);
+    const askAny = (dialog, mark) => ask(drawn(seed + mark, 0, 2), path, BODIES[path](dialog));
+    const steps = [
+      ...Array.from({ length: turns }, (_, turn) => () => askAny(dialogOf(seed, turn, 900), turn)),
+      ...order.map((fork, i) => async () => {
+        const own = dialogOf(`${seed} fork ${fork}`, forks[fork].length + 1, drawn(seed + fork, 300, 1500)).steps;
+        const added = own.map((step) => ({ ...step, id: `fork_${step.id}` }));
+        forks[fork].push(await askAny({ ...history, steps: [...history.steps, ...added] }, `fork ${i}`));
+      })];
+    return { forks, steps };
+  }));
+  while (families.some(({ steps }) => steps.length > 0)) {
+    await Promise.all(families.map(({ steps }) => steps.shift()?.()));
+    await awaitGossip(nodes);
+  }
+  const forks = families.flatMap((family) => family.forks);
+  assert.deepEqual(forks.flat().filter(({ turns }) => turns === 0), []);
+  expectOwnIds(forks.map((turns) => turns.slice(1)));
+});
+
 test('failover and a retry by the client count no turn', async (t) => {
   const { ask } = await start(t, { count: 1 });
   const make = agent(CHAT, 'none');

@@ -9,22 +9,26 @@ struct search {
     /* What a rule has found: */
     struct gv_turn earlier; /* the turn that the request continues */
     struct gv_turn latest;  /* of the same session */
+    enum gv_turn_fate fate; /* of `earlier` */
     enum gv_session_link link;
+    bool is_next_turn; /* the request has only one response more than `earlier` */
 };
 
 typedef bool rule_fn(struct search *search);
 
 /* ---- lookups ---- */
 
-static bool read_turn(const struct gv_turn_table *sessions, enum gv_turn_index index,
-                      uint32_t first, uint32_t second, struct gv_turn *turn)
+/* Returns the record from which `*turn` was copied, or NULL. */
+static const struct gv_turn_record *read_turn(const struct gv_turn_table *sessions,
+                                              enum gv_turn_index index, uint32_t first,
+                                              uint32_t second, struct gv_turn *turn)
 {
     const struct gv_turn_record *record =
         first != 0 ? gv_turn_table_find(sessions, index, gv_turn_key(index, first, second)) : NULL;
     if (record != NULL) {
         *turn = record->turn;
     }
-    return record != NULL;
+    return record;
 }
 
 static void find_latest(struct search *search)
@@ -35,9 +39,12 @@ static void find_latest(struct search *search)
 
 static bool find(struct search *search, enum gv_turn_index index, uint32_t first, uint32_t second)
 {
-    if (!read_turn(search->sessions, index, first, second, &search->earlier)) {
+    const struct gv_turn_record *record =
+        read_turn(search->sessions, index, first, second, &search->earlier);
+    if (record == NULL) {
         return false;
     }
+    search->fate = (enum gv_turn_fate)record->fate;
     find_latest(search);
     return true;
 }
@@ -93,8 +100,8 @@ static bool extends_history(struct search *search)
 {
     const struct gv_outline *outline = &search->leg->outline;
     search->link = GV_LINK_EXTENDS;
-    return find_end(search, outline->history_end, outline->history_bytes) &&
-           !is_shared_prefix(search);
+    search->is_next_turn = find_end(search, outline->history_end, outline->history_bytes);
+    return search->is_next_turn;
 }
 
 /* The start or the opening may have changed, but not both. The questions of a few-shot dialog may
@@ -209,6 +216,7 @@ static bool keeps_name(struct search *search)
     bool is_next = search->query->sender.is_header && search->leg->outline.history_bytes > 0 &&
                    (search->position - latest->position) % GV_OUTLINE_POSITIONS == 1;
     search->earlier = *latest;
+    search->fate = GV_FATE_OPEN;
     search->link = is_next ? GV_LINK_EDITS : GV_LINK_REPLACES;
     return is_next || (latest->number > 0 && (latest->flags & GV_TURN_REPLACES) == 0);
 }
@@ -246,7 +254,6 @@ static void recover_id(struct search *search)
     if (holds(&older, extends_prompt) && !has_other_name(&older)) {
         search->latest.id = older.latest.id;
         search->latest.number = gv_turn_saturate((uint64_t)older.latest.number + 1);
-        search->latest.branch = older.latest.branch;
         search->earlier = search->latest;
     }
 }
@@ -278,15 +285,6 @@ static bool holds_in_table(struct search *search, rule_fn *rule)
 
 /* ---- the result ---- */
 
-/* Is the latest turn neither an ancestor nor a descendant of the request? Overlapping turns are
- * sent in any order, so this is certain only if its length lies between those of the other two. */
-static bool is_fork(const struct search *search)
-{
-    const struct gv_turn *latest = &search->latest;
-    return latest->end != search->earlier.end && latest->blocks >= search->earlier.blocks &&
-           latest->blocks < gv_turn_blocks(search->sessions, search->query->text_bytes);
-}
-
 static bool replaces_opening(const struct search *search)
 {
     uint32_t before = search->earlier.position;
@@ -294,28 +292,56 @@ static bool replaces_opening(const struct search *search)
                                                 search->position - before >= GV_OUTLINE_POSITIONS);
 }
 
-/* A turn that does not simply extend the latest one opens a branch. Usually the old branch has
- * ended, as after an edit. If it goes on, it keeps the id, and the younger branch gets another one
- * at its next turn. Returns false in that case. */
-static bool choose_branch(const struct search *search, uint8_t *branch)
+/* The number of the turn that `turn` has continued. */
+static int32_t parent_of(const struct gv_turn *turn)
 {
-    uint32_t lead = ((uint32_t)search->earlier.branch - search->latest.branch) % GV_TURN_BRANCHES;
-    bool opens = lead == 0 && search->link != GV_LINK_REPEATS &&
-                 (search->link != GV_LINK_EXTENDS || is_fork(search));
-    *branch = (uint8_t)((search->earlier.branch + (opens ? 1U : 0U)) % GV_TURN_BRANCHES);
-    /* After more turns than that, the numbers may have wrapped. */
-    bool is_comparable = search->latest.number < search->earlier.number + GV_TURN_BRANCHES / 2;
-    return lead == 0 || lead >= (is_comparable ? GV_TURN_BRANCHES / 2 : 2);
+    return turn->number - 1 - turn->branch;
+}
+
+/* Has the session gone on along another branch than that of the earlier turn? It has not if the
+ * latest turn is that turn's child or sibling, or an older one that was sent late. */
+static bool is_left_behind(const struct search *search)
+{
+    int32_t parent = parent_of(&search->latest);
+    return parent > parent_of(&search->earlier) && parent != search->earlier.number;
+}
+
+/* Returns whether the request belongs to the session of the earlier turn, and then sets `*branch`.
+ * `number` is the one that it would have there. */
+static bool choose_branch(const struct search *search, uint32_t number, uint8_t *branch)
+{
+    const struct gv_turn *earlier = &search->earlier;
+    if (search->link == GV_LINK_REPEATS) {
+        int32_t since = (int32_t)number - 1 - parent_of(earlier);
+        *branch =
+            (uint8_t)((uint32_t)since < GV_TURN_BRANCHES ? (uint32_t)since : GV_TURN_BRANCHES - 1);
+        return true;
+    }
+    if (search->latest.number == 0) {
+        return true;
+    }
+    if (has_other_name(search) || is_shared_prefix(search) || search->fate == GV_FATE_OUTRUN) {
+        return false;
+    }
+    if (is_left_behind(search)) {
+        /* A prompt that was edited far from its end still extends one of its older turns. */
+        return !search->is_next_turn && search->fate == GV_FATE_CONTINUED;
+    }
+    uint32_t since = number - 1 - earlier->number;
+    *branch = (uint8_t)(since < GV_TURN_BRANCHES ? since : 0);
+    return since < GV_TURN_BRANCHES;
 }
 
 static void continue_session(const struct search *search, struct gv_session *session)
 {
     bool is_repeat = search->link == GV_LINK_REPEATS;
-    bool is_same = (choose_branch(search, &session->branch) && !has_other_name(search)) ||
-                   is_repeat || search->latest.number == 0;
+    uint32_t step = is_repeat ? 0 : 1;
+    uint32_t own = search->earlier.number;
+    uint32_t highest = search->latest.number > own ? search->latest.number : own;
+    bool is_same = choose_branch(search, highest + step, &session->branch);
     const struct gv_turn *turn = is_same ? &search->latest : &search->earlier;
     session->id = is_same ? turn->id : session->id;
-    session->turns = turn->number + (is_repeat ? 0U : 1U);
+    session->turns = (is_same ? highest : own) + step;
     session->is_begun = session->turns > 0;
     session->worker = turn->worker;
     session->stamp = turn->stamp;

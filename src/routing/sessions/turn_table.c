@@ -262,7 +262,8 @@ static bool is_newer(const struct gv_turn *turn, const struct gv_turn *known)
 }
 
 /* Free the key of `record`, unless its holder has the better claim. A repeated first prompt does
- * not take the id from a conversation, nor does a side question take its name. */
+ * not take the id from a conversation, nor does a side question take its name. Of two turns with
+ * one number, the same must have the id at all nodes, whichever has arrived first. */
 static bool free_key(struct gv_turn_table *table, const struct gv_turn_record *record,
                      enum gv_turn_index index, struct gv_turn_link *bucket)
 {
@@ -272,7 +273,9 @@ static bool free_key(struct gv_turn_table *table, const struct gv_turn_record *r
     }
     const struct gv_turn_record *holder = record_of(table, *at);
     bool is_aside = record->turn.number == 0 && holder->turn.number > 0;
-    if (!is_newer(&record->turn, &holder->turn) ||
+    bool is_race = index == GV_BY_ID && record->turn.number == holder->turn.number &&
+                   (record->fate == GV_FATE_OUTRUN) != (holder->fate == GV_FATE_OUTRUN);
+    if ((is_race ? record->fate == GV_FATE_OUTRUN : !is_newer(&record->turn, &holder->turn)) ||
         (is_aside && (index == GV_BY_ID || index == GV_BY_NAME))) {
         return false;
     }
@@ -309,6 +312,13 @@ static bool free_length(struct gv_turn_table *table, const struct gv_turn_record
     return true;
 }
 
+void gv_turn_table_settle(struct gv_turn_table *table, const struct gv_turn_record *record,
+                          enum gv_turn_fate fate)
+{
+    table->entries[(const struct gv_turn_entry *)record - table->entries].record.fate =
+        (uint8_t)fate;
+}
+
 void gv_turn_table_add(struct gv_turn_table *table, struct gv_turn_record record,
                        const struct gv_turn_record *same)
 {
@@ -326,6 +336,7 @@ void gv_turn_table_add(struct gv_turn_table *table, struct gv_turn_record record
         record.anchor_tag = record.bytes != 0 ? record.anchor_tag : same->anchor_tag;
         record.bytes = record.bytes != 0 ? record.bytes : same->bytes;
         record.keys |= same->keys;
+        record.fate = same->fate;
         entry = vacate(table, (uint32_t)((const struct gv_turn_entry *)same - table->entries));
     }
     struct gv_turn_record *added = &table->entries[entry].record;

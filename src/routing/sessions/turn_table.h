@@ -14,7 +14,9 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/routing/sessions/sessions.h"
 
-#define GV_TURN_BRANCHES 16u /* the numbers of branches wrap at this */
+/* Limit of routing: Turns after one history that count for its session while none of them has been
+ * continued. Beyond: Each further one has a session of its own at once. */
+#define GV_TURN_BRANCHES 16u
 
 /* The mesh protocol depends on these values. */
 enum gv_turn_flag {
@@ -26,6 +28,13 @@ enum gv_turn_flag {
 
 static_assert(GV_TURN_REJECTIONS << GV_SESSION_REJECTERS_MAX == UINT8_MAX + 1, "they fill a byte");
 
+/* What has come after a turn in its session. Each node sees that for itself. */
+enum gv_turn_fate {
+    GV_FATE_OPEN = 0,
+    GV_FATE_CONTINUED, /* the very next turn has continued it */
+    GV_FATE_OUTRUN     /* another turn got the same number, and has taken the id */
+};
+
 /* Hashes include the tenant, and are 0 if they are not known. */
 struct gv_turn {
     uint32_t id, stamp;
@@ -36,7 +45,9 @@ struct gv_turn {
     uint16_t blocks;
     uint16_t worker;
     uint16_t key; /* gv_turn_hash_key() */
-    uint8_t branch, flags;
+    /* As in struct gv_session. Up to 0.7.0 it counted the session's edits and forks. */
+    uint8_t branch;
+    uint8_t flags;
 };
 
 /* Files have this layout; see saved_turns.h. */
@@ -46,7 +57,8 @@ struct gv_turn_record {
     uint32_t last_tag, tail_tag, anchor_tag;
     uint32_t bytes; /* of the prompt; 0: not known */
     uint16_t keys;  /* GV_KEY_BIT() of each index that leads to it */
-    uint16_t kind;  /* enum gv_turn_kind */
+    uint8_t kind;   /* enum gv_turn_kind */
+    uint8_t fate;   /* enum gv_turn_fate; releases up to 0.7.0 write 0, and ignore it */
 };
 
 /* What the two numbers of a key are. Files depend on these values. */
@@ -173,6 +185,10 @@ uint32_t gv_turn_table_lengths(const struct gv_turn_table *table, uint64_t key,
  * same prompt, or NULL. It is replaced if `record` is another attempt of that turn. */
 void gv_turn_table_add(struct gv_turn_table *table, struct gv_turn_record record,
                        const struct gv_turn_record *same);
+
+/** Set the fate of one of the table's records. */
+void gv_turn_table_settle(struct gv_turn_table *table, const struct gv_turn_record *record,
+                          enum gv_turn_fate fate);
 
 /** Make room for so many records, or as many as are allowed. false: nothing has changed. */
 bool gv_turn_table_grow(struct gv_turn_table *table, size_t room);

@@ -44,6 +44,24 @@ static void follow(struct gv_turn *turn, const struct gv_turn *latest)
     }
 }
 
+/* Note what a new turn means for the latest one of its session. Turns that were read before either
+ * was known have the same number. The longer one wins, because it may extend the other. */
+static void settle(struct gv_turn_table *sessions, struct gv_turn_record *record,
+                   const struct gv_turn_record *latest)
+{
+    const struct gv_turn *turn = &record->turn;
+    const struct gv_turn *rival = &latest->turn;
+    if (turn->number == rival->number + 1 && turn->branch == 0) {
+        gv_turn_table_settle(sessions, latest, GV_FATE_CONTINUED);
+    } else if (turn->number == rival->number && turn->number < UINT16_MAX) {
+        if (turn->blocks != rival->blocks ? turn->blocks > rival->blocks : turn->end > rival->end) {
+            gv_turn_table_settle(sessions, latest, GV_FATE_OUTRUN);
+        } else {
+            record->fate = GV_FATE_OUTRUN;
+        }
+    }
+}
+
 /* The key of the list that gets the prompt's length. */
 static uint64_t choose_list(const struct gv_turn_table *sessions, const struct sent *sent)
 {
@@ -74,8 +92,11 @@ static bool enter(struct gv_turn_table *sessions, const struct sent *sent)
         by_end = GV_BY_OWN_END;
         same = holder_of(sessions, &record, by_end);
     }
-    bool is_new = same == NULL || same->turn.id != turn->id ||
-                  (turn->number > 0 && same->turn.worker != turn->worker);
+    bool is_known = same != NULL && same->turn.id == turn->id;
+    bool is_new = !is_known || (turn->number > 0 && same->turn.worker != turn->worker);
+    if (latest != NULL && turn->number > 0 && !is_known) {
+        settle(sessions, &record, latest);
+    }
     record.anchor_tag = sent->bytes > 0 ? gv_turn_tag(choose_list(sessions, sent)) : 0;
     if (sent->bytes > 0 && sent->last != 0 && turn->position == 0) {
         record.tail_tag = tag_of(GV_BY_TAIL, (uint32_t)sent->block, sent->tenant);

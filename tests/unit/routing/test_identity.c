@@ -389,6 +389,23 @@ static void random_saved_records_of_either_version_are_harmless(void)
     }
 }
 
+static void prompt_that_is_edited_far_from_its_end_keeps_its_session(void)
+{
+    open_world(MIB);
+    uint32_t id = send(0, 0, 100).id;
+    uint32_t turns = 0;
+    for (uint32_t edit = 1; edit < 4; edit++) {
+        for (uint32_t turn = 0; turn < 2 * GV_TURN_BRANCHES; turn++) {
+            /* Only the first turn of a round ends before the text that the next round changes. */
+            struct gv_session session =
+                send(200 + 100 * edit, edit, 150 + 100 * edit + (turn > 0 ? 200 + 20 * turn : 0));
+            CU_ASSERT_EQUAL(session.id, id);
+            CU_ASSERT_EQUAL(session.turns, ++turns);
+        }
+    }
+    close_world();
+}
+
 GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt_of_any_length),
          GV_CASE(waiting_prompt_finds_the_earlier_turn_of_its_own_tenant),
          GV_CASE(session_knows_its_worker_and_the_turns_there),
@@ -405,4 +422,5 @@ GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt
          GV_CASE(repeated_prompt_adds_no_turn_and_knows_its_model_if_it_has_responses),
          GV_CASE(note_of_version_1_has_fixed_bytes_and_is_read_only_whole),
          GV_CASE(random_saved_records_of_either_version_are_harmless),
-         GV_CASE(random_notes_are_harmless))
+         GV_CASE(random_notes_are_harmless),
+         GV_CASE(prompt_that_is_edited_far_from_its_end_keeps_its_session))

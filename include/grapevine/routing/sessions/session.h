@@ -50,7 +50,7 @@ struct gv_session {
     bool is_in_step;   /* other nodes can derive its name and position from the latest turn */
     /* A bit for each provider's model that has rejected this history; see gv_planned_model. */
     uint8_t rejections;
-    uint8_t branch; /* tells the branches of a session that forks apart */
+    uint8_t branch; /* the turns of other branches since the one that this turn continues */
     enum gv_session_link link;
 };
 

@@ -9,8 +9,10 @@
  *   3. It extends the earlier prompt at any other offset, as raw text and token ids do.
  *   4. It has the same session header or routing key, tools and system prompt.
  *
- * Only one request continues a first prompt. For all others that prompt is a shared prefix. If a
- * session forks later and both branches go on, the younger branch becomes a session of its own.
+ * Only one request continues a first prompt. For all others that prompt is a shared prefix, unless
+ * they fork from it by rule 1. The first turn of a fork looks like an edit or a side question, so
+ * it counts for the session. The branch that takes another turn first keeps the id. Each of the
+ * others becomes a session of its own, which inherits the earlier turns.
  *
  * A session has one record, which describes its latest turn in keyed hashes and counts. Losing it
  * costs only accuracy. Pure; any thread. A table of NULL is empty and stays so.
