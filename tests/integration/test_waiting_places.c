@@ -204,6 +204,37 @@ static void all_wait_on_whose_timeout_is_reset_or_unknown_or_whose_session_has_b
     stop();
 }
 
+/* The refused requests come last, so the others have outlasted their timeouts by then. */
+static void subagent_of_a_begun_task_is_no_start_unless_it_is_another_tenants(void)
+{
+    static const char *const subagents[] = {
+        "x-claude-code-session-id: main\r\nx-claude-code-agent-id: a\r\n",
+        "session-id: main\r\nthread-id: b\r\nx-codex-parent-thread-id: main\r\n",
+        "x-session-id: c\r\nx-parent-session-id: main\r\n"};
+    int fds[3];
+    char headers[256];
+    init(1);
+    rig.config.trust_tenant_header = true;
+    start();
+    CU_ASSERT(is_answered(POST(.user = FIRST, .headers = "x-session-id: main\r\n")));
+    close_queue();
+    for (int i = 0; i < 3; i++) {
+        (void)snprintf(headers, sizeof headers, "%sx-stainless-timeout: 0.01\r\n", subagents[i]);
+        fds[i] = ENQUEUE(.user = LATER + i, .headers = headers);
+    }
+    for (int i = 0; i < 3; i++) {
+        (void)snprintf(headers, sizeof headers,
+                       "%sx-stainless-timeout: 0.2\r\nx-smg-tenant-id: other\r\n", subagents[i]);
+        CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = LATER + 3 + i, .headers = headers)).status,
+                        429);
+    }
+    gv_queues_suspend(rig.shared.queues, true);
+    for (int i = 0; i < 3; i++) {
+        CU_ASSERT(is_answered(fds[i]));
+    }
+    stop();
+}
+
 GV_SUITE("integration/waiting_places",
          GV_CASE(refusal_names_the_expected_wait_and_asks_back_within_a_minute),
          GV_CASE(retry_keeps_its_place_after_its_client_has_left),
@@ -212,4 +243,5 @@ GV_SUITE("integration/waiting_places",
          GV_CASE(released_request_keeps_its_place_only_if_its_client_has_got_no_output),
          GV_CASE(start_is_refused_at_its_stated_timeout_on_every_route_and_keeps_its_place),
          GV_CASE(nearer_one_of_the_stated_timeout_and_the_queue_timeout_holds),
-         GV_CASE(all_wait_on_whose_timeout_is_reset_or_unknown_or_whose_session_has_begun))
+         GV_CASE(all_wait_on_whose_timeout_is_reset_or_unknown_or_whose_session_has_begun),
+         GV_CASE(subagent_of_a_begun_task_is_no_start_unless_it_is_another_tenants))

@@ -15,4 +15,7 @@ struct gv_slice gv_caller_kind(const struct gv_head *head);
  * often stands for a user with many conversations. */
 struct gv_slice gv_caller_session(const struct gv_head *head);
 
+/** For a subagent, the gv_caller_session() of the agent that has started it; otherwise empty. */
+struct gv_slice gv_caller_parent(const struct gv_head *head);
+
 #endif

@@ -45,3 +45,12 @@ struct gv_slice gv_caller_session(const struct gv_head *head)
     }
     return gv_slice_of(NULL, 0);
 }
+
+struct gv_slice gv_caller_parent(const struct gv_head *head)
+{
+    struct gv_slice id = gv_head_find(head, "x-codex-parent-thread-id");
+    id = id.len > 0 ? id : gv_head_find(head, "x-parent-session-id"); /* from opencode */
+    return id.len == 0 && gv_head_find(head, "x-claude-code-agent-id").len > 0
+               ? gv_head_find(head, "x-claude-code-session-id")
+               : id;
+}

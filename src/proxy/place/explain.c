@@ -292,8 +292,8 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                          .api = api,
                                          .body = body,
                                          .session = gv_model_plans_session(headers.routing_key)};
-    input.sender =
-        gv_outlining_sender(shared, headers.tenant, gv_slice_of(NULL, 0), headers.routing_key);
+    const struct gv_slice none = gv_slice_of(NULL, 0);
+    input.sender = gv_outlining_sender(shared, headers.tenant, none, none, headers.routing_key);
     struct gv_model_plans *model_plans = NULL;
     enum gv_err err = make_plan(explain, input, reader, &plan, &model_plans);
     if (err != GV_OK) {
@@ -313,7 +313,6 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                        .wall_ms = gv_clock_wall_ms(),
                                        .dry = true};
     if (gv_route_needs_slot(gv_route_of(GV_METHOD_POST, headers.path))) {
-        const struct gv_slice none = gv_slice_of(NULL, 0);
         bool is_tenant = headers.tenant.len > 0;
         query.ranks = gv_rank_terms_read(
             api, gv_rank_header_counts(shared->config, is_tenant) ? headers.rank : none,

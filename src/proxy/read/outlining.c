@@ -2,6 +2,7 @@
 #include "proxy/read/outlining.h"
 
 #include "grapevine/api/conversation.h"
+#include "grapevine/net/loop.h"
 #include "grapevine/routing/names/names.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "grapevine/routing/trie_set/sightings.h"
@@ -26,14 +27,15 @@ static uint32_t hash_of(const struct gv_proxy_shared *shared, struct gv_slice te
 
 struct gv_session_sender gv_outlining_sender(const struct gv_proxy_shared *shared,
                                              struct gv_slice tenant, struct gv_slice header,
-                                             struct gv_slice routing_key)
+                                             struct gv_slice parent, struct gv_slice routing_key)
 {
     struct gv_slice name = header.len > 0 ? header : routing_key;
     uint32_t owner = tenant.len > 0 ? hash_of(shared, tenant, SEED_TENANT) : 0;
-    return (struct gv_session_sender){
-        .tenant = owner,
-        .name = name.len > 0 ? hash_of(shared, name, (uint64_t)owner << 32 | SEED_NAME) : 0,
-        .is_header = header.len > 0};
+    uint64_t seed = (uint64_t)owner << 32 | SEED_NAME;
+    return (struct gv_session_sender){.tenant = owner,
+                                      .name = name.len > 0 ? hash_of(shared, name, seed) : 0,
+                                      .parent = parent.len > 0 ? hash_of(shared, parent, seed) : 0,
+                                      .is_header = header.len > 0};
 }
 
 /* Hash the end of the message that ends at `end`, whatever precedes it. */
@@ -138,11 +140,13 @@ void gv_outlining_identify(struct gv_plan *const *plans, uint32_t count,
     }
     const struct outlining outlining = {shared, prompt};
     const struct gv_plan_leg *legs[GV_NAMES_CHOICES_MAX * (GV_PLAN_LEGS_MAX + 1)];
-    struct gv_session_query query = {.legs = legs,
-                                     .text_bytes = (uint32_t)prompt->canonical.len,
-                                     .sender = sender,
-                                     .end_at = end_at,
-                                     .owner = &outlining};
+    struct gv_session_query query = {
+        .legs = legs,
+        .text_bytes = (uint32_t)prompt->canonical.len,
+        .sender = sender,
+        .end_at = end_at,
+        .owner = &outlining,
+        .stamp = sender.is_header ? gv_stamp_from_wall_ms(gv_clock_wall_ms()) : 0};
     struct gv_outline outline = {.history_bytes = (uint32_t)gv_conversation_history_bytes(prompt)};
     /* Of a short single question, nothing but the end is ever used. */
     if (outline.history_bytes > 0 || sender.name != 0 || count > 1 || plans[0]->other != NULL ||

@@ -10,7 +10,7 @@
 /** Hash what the head of a request says of its session. Each of the texts may be empty. */
 struct gv_session_sender gv_outlining_sender(const struct gv_proxy_shared *shared,
                                              struct gv_slice tenant, struct gv_slice header,
-                                             struct gv_slice routing_key);
+                                             struct gv_slice parent, struct gv_slice routing_key);
 
 /** Set the outlines and the session of all `plans` of one request, which have their fingerprints.
  * There are 1 to GV_NAMES_CHOICES_MAX. */

@@ -151,8 +151,9 @@ static uint64_t session_of(const struct gv_request *request, const struct gv_reg
 
 static struct gv_session_sender sender_of(const struct gv_request *request)
 {
+    const struct gv_head *head = &request->client->head;
     return gv_outlining_sender(request->proxy->shared, gv_tenant_limits_tenant(request),
-                               gv_caller_session(&request->client->head),
+                               gv_caller_session(head), gv_caller_parent(head),
                                gv_legs_routing_key(request));
 }
 

@@ -272,6 +272,22 @@ static bool find_earlier_turn(struct search *search)
            holds(search, extends_prompt) || holds(search, keeps_name);
 }
 
+static bool has_recent_turn(const struct search *search, uint32_t name, uint32_t least_number)
+{
+    struct gv_turn turn;
+    return read_turn(search->sessions, GV_BY_TASK, name, 0, &turn) != NULL &&
+           turn.number >= least_number &&
+           search->query->stamp <= (uint64_t)turn.stamp + GV_SESSION_TASK_S;
+}
+
+/* A subagent exists only once its parent has had a response. But a single turn under the request's
+ * own header begins no task: an agent may ask for a title before it sends the task itself. */
+static bool continues_task(struct search *search)
+{
+    const struct gv_session_sender *sender = &search->query->sender;
+    return has_recent_turn(search, sender->parent, 0) || has_recent_turn(search, sender->name, 1);
+}
+
 static bool holds_in_table(struct search *search, rule_fn *rule)
 {
     if (search->sessions == NULL) {
@@ -390,13 +406,14 @@ struct gv_session gv_sessions_identify(struct gv_turn_table *sessions,
                                 gv_turn_position(&query->legs[0]->outline, query->sender.tenant)};
     struct gv_session session = {.id = gv_turn_first_id(own_end(&search), query->sender.name),
                                  .sender = query->sender};
-    if (!holds_in_table(&search, find_earlier_turn)) {
-        return session;
-    }
-    if (search.link != GV_LINK_REPEATS || search.earlier.number > 0) {
+    bool is_found = holds_in_table(&search, find_earlier_turn);
+    if (is_found && (search.link != GV_LINK_REPEATS || search.earlier.number > 0)) {
         continue_session(&search, &session);
-    } else {
+    } else if (is_found) {
         repeat_first_turn(&search, &session);
+    }
+    if (!session.is_begun && query->sender.is_header) {
+        session.is_begun = holds_in_table(&search, continues_task);
     }
     return session;
 }

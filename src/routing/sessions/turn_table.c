@@ -276,7 +276,7 @@ static bool free_key(struct gv_turn_table *table, const struct gv_turn_record *r
     bool is_race = index == GV_BY_ID && record->turn.number == holder->turn.number &&
                    (record->fate == GV_FATE_OUTRUN) != (holder->fate == GV_FATE_OUTRUN);
     if ((is_race ? record->fate == GV_FATE_OUTRUN : !is_newer(&record->turn, &holder->turn)) ||
-        (is_aside && (index == GV_BY_ID || index == GV_BY_NAME))) {
+        (is_aside && (index == GV_BY_ID || index == GV_BY_NAME || index == GV_BY_TASK))) {
         return false;
     }
     uint32_t entry = at->entry;

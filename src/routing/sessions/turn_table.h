@@ -73,14 +73,15 @@ enum gv_turn_index {
     /* These two have a fingerprint, and lead to the lengths of the prompts that end behind it. */
     GV_BY_ANCHOR, /* up to the next anchor */
     GV_BY_BLOCK,  /* within one block; the `anchor_tag` if the list of the anchor is full */
-    GV_BY_TAIL /* a prompt without messages: the fingerprint before its last block, and the tenant
-                */
+    /* A prompt without messages: the fingerprint before its last block, and the tenant. */
+    GV_BY_TAIL,
+    GV_BY_TASK /* the name alone; releases up to 0.7.0 ignore this key in a file */
 };
 
 #define GV_KEY_BIT(index) ((uint16_t)(1U << (index)))
 #define GV_KEYS_TAGGED (GV_KEY_BIT(GV_BY_LAST) | GV_KEY_BIT(GV_BY_ANCHOR) | GV_KEY_BIT(GV_BY_TAIL))
 
-#define GV_TURN_INDEXES ((uint32_t)GV_BY_TAIL)
+#define GV_TURN_INDEXES ((uint32_t)GV_BY_TASK)
 
 /* Leads to one key of a record. An entry of 0 ends the chain. */
 struct gv_turn_link {
@@ -134,6 +135,8 @@ static inline uint64_t gv_turn_key_of(const struct gv_turn_record *record, unsig
         return turn->position != 0 ? gv_turn_key(index, turn->position, 0) : 0;
     case GV_BY_NAME:
         return turn->name != 0 ? gv_turn_key(index, turn->name, turn->digests) : 0;
+    case GV_BY_TASK:
+        return turn->name != 0 ? gv_turn_key(index, turn->name, 0) : 0;
     case GV_BY_LAST:
         return record->last_tag;
     case GV_BY_ANCHOR:

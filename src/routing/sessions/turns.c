@@ -102,7 +102,7 @@ static bool enter(struct gv_turn_table *sessions, const struct sent *sent)
         record.tail_tag = tag_of(GV_BY_TAIL, (uint32_t)sent->block, sent->tenant);
     }
     record.keys = GV_KEY_BIT(GV_BY_ID) | GV_KEY_BIT(by_end) | GV_KEY_BIT(GV_BY_POSITION) |
-                  GV_KEY_BIT(GV_BY_NAME) | GV_KEYS_TAGGED;
+                  GV_KEY_BIT(GV_BY_NAME) | GV_KEY_BIT(GV_BY_TASK) | GV_KEYS_TAGGED;
     gv_turn_table_add(sessions, record, same);
     gv_mutex_unlock(&sessions->lock);
     return is_new;

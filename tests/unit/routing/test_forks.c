@@ -1,4 +1,5 @@
-/* test_forks.c - conversations that fork from one history, in any order and at any node. */
+/* test_forks.c - conversations that fork from one history, in any order and at any node, and
+ * those that only share a task. */
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/sessions/turn_table.h"
@@ -15,6 +16,7 @@
 struct line {
     uint8_t text[TEXT_BYTES];
     uint32_t bytes, history_bytes, responses;
+    uint32_t digests; /* of its tools and system prompt */
     struct gv_session_sender sender;
     struct gv_session session;
 };
@@ -56,6 +58,7 @@ static void outline(const struct line *line, struct gv_plan_leg *leg)
     leg->outline.last = leg->outline.end;
     leg->outline.position =
         end_at(line->text, leg, BLOCK_BYTES) * GV_OUTLINE_POSITIONS + line->responses;
+    leg->outline.digests = line->digests;
     if (line->history_bytes > 0) {
         leg->outline.history_bytes = line->history_bytes;
         leg->outline.history_end = end_at(line->text, leg, line->history_bytes);
@@ -75,13 +78,13 @@ static void send(struct line *line)
         gv_fingerprint_chain(&world.secret, key, gv_slice_of(line->text, line->bytes), BLOCK_BYTES,
                              news->chain, TEXT_BYTES / BLOCK_BYTES);
     outline(line, &plan.legs[0]);
-    world.stamp += draw(0, 1);
     const struct gv_session_query query = {.legs = &leg,
                                            .leg_count = 1,
                                            .text_bytes = line->bytes,
                                            .sender = line->sender,
                                            .end_at = end_at,
-                                           .owner = line->text};
+                                           .owner = line->text,
+                                           .stamp = world.stamp};
     news->node = draw(0, NODES - 1);
     news->operation = (struct gv_operation){
         .key = KEY, .stamp = world.stamp, .count = leg->count, .fingerprints = news->chain};
@@ -100,6 +103,7 @@ static void gossip(void)
         }
     }
     world.news_count = 0;
+    world.stamp += draw(0, 1);
 }
 
 static void begin_turn(struct line *line)
@@ -260,9 +264,53 @@ static void session_counts_only_so_many_turns_after_one_history(void)
     close_world();
 }
 
+static void first_request_is_begun_if_its_header_or_its_parents_has_had_turns_lately(void)
+{
+    enum {
+        AGENT = 7,
+        OTHER
+    };
+    static const struct {
+        uint32_t turns, pause_s;
+        struct gv_session_sender sender;
+        bool is_begun;
+    } rows[] = {
+        {1, 0, {.name = OTHER, .parent = AGENT, .is_header = true}, true},
+        {3, GV_SESSION_TASK_S, {.name = OTHER, .parent = AGENT, .is_header = true}, true},
+        {3, GV_SESSION_TASK_S + 1, {.name = OTHER, .parent = AGENT, .is_header = true}, false},
+        {0, 0, {.name = OTHER, .parent = AGENT, .is_header = true}, false},
+        {2, GV_SESSION_TASK_S, {.name = AGENT, .is_header = true}, true},
+        {2, GV_SESSION_TASK_S + 1, {.name = AGENT, .is_header = true}, false},
+        {1, 0, {.name = AGENT, .is_header = true}, false},
+        {3, 0, {.name = AGENT}, false},
+        {3, 0, {.name = OTHER, .is_header = true}, false}};
+    for (uint32_t seed = 0; seed < SEEDS; seed++) {
+        size_t row = seed % (sizeof rows / sizeof rows[0]);
+        uint32_t stamp = 0;
+        open_world(seed, false, 0);
+        world.parent.sender = (struct gv_session_sender){.name = AGENT, .is_header = true};
+        for (uint32_t i = 0; i < rows[row].turns; i++) {
+            stamp = world.stamp;
+            take_turn(&world.parent);
+        }
+        world.stamp = stamp + rows[row].pause_s;
+        for (uint32_t i = 0; i < 3; i++) { /* one does not take the task from the next */
+            world.forks[i].sender = rows[row].sender;
+            world.forks[i].digests = 1 + i;
+            uint32_t now = world.stamp;
+            take_turn(&world.forks[i]);
+            world.stamp = now;
+            CU_ASSERT_EQUAL(world.forks[i].session.turns, 0);
+            CU_ASSERT_EQUAL(world.forks[i].session.is_begun, rows[row].is_begun);
+        }
+        close_world();
+    }
+}
+
 GV_SUITE("routing/forks",
          GV_CASE(forks_are_begun_at_once_and_sessions_of_their_own_from_their_second_turn),
          GV_CASE(any_number_of_forks_in_step_have_their_sessions_after_two_rounds),
          GV_CASE(forks_that_race_at_several_nodes_have_their_sessions_after_three_rounds),
          GV_CASE(side_questions_and_retries_leave_a_session_its_id),
-         GV_CASE(session_counts_only_so_many_turns_after_one_history))
+         GV_CASE(session_counts_only_so_many_turns_after_one_history),
+         GV_CASE(first_request_is_begun_if_its_header_or_its_parents_has_had_turns_lately))

@@ -62,7 +62,7 @@ static struct gv_session send(uint32_t shared, uint32_t seed, uint32_t bytes)
     plan.legs[0].outline.history_bytes = world.history_bytes;
     plan.legs[0].outline.last = world.last;
     const struct gv_session_query query = {
-        &leg, 1, bytes, {.tenant = world.tenant, .name = world.name}, end_at, world.text};
+        &leg, 1, bytes, {.tenant = world.tenant, .name = world.name}, end_at, world.text, 0};
     struct gv_turn_table *here = world.nodes[world.stamp % 2];
     struct gv_turn_table *there = world.nodes[++world.stamp % 2];
     struct gv_operation operation = {.key = KEY,

@@ -17,8 +17,9 @@
 /* Keyed hashes of what the head of a request says; 0: it has none. */
 struct gv_session_sender {
     uint32_t tenant;
-    uint32_t name;  /* of its session header, or else its routing key, with the tenant */
-    bool is_header; /* a routing key may also stand for a user with many conversations */
+    uint32_t name;   /* of its session header, or else its routing key, with the tenant */
+    uint32_t parent; /* for a subagent, the `name` of the agent that has started it */
+    bool is_header;  /* a routing key may also stand for a user with many conversations */
 };
 
 /* How a prompt relates to an earlier turn of its session. */
@@ -45,7 +46,7 @@ struct gv_session {
     uint16_t key;        /* see gv_session_was_at() */
     bool has_overflowed; /* gv_plan_leg.is_overflow of its leg */
     /* This turn: */
-    bool is_begun;     /* it continues a task that has begun; otherwise it is a start */
+    bool is_begun; /* it has earlier turns, or its task has (sessions.h); otherwise it is a start */
     bool is_compacted; /* it or an earlier one has replaced the history */
     bool is_in_step;   /* other nodes can derive its name and position from the latest turn */
     /* A bit for each provider's model that has rejected this history; see gv_planned_model. */

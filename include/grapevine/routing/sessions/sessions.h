@@ -14,6 +14,9 @@
  * it counts for the session. The branch that takes another turn first keeps the id. Each of the
  * others becomes a session of its own, which inherits the earlier turns.
  *
+ * A request without earlier turns still continues a begun task if its session header, or that of
+ * its parent, has had a turn lately, whatever the tools and the system prompt.
+ *
  * A session has one record, which describes its latest turn in keyed hashes and counts. Losing it
  * costs only accuracy. Pure; any thread. A table of NULL is empty and stays so.
  */
@@ -33,8 +36,11 @@
 /* Limit of routing: Sessions for each worker, and as many first turns, up to which the session
  * table grows unless `--session-memory-bytes` is set. Beyond: The session that has paused longest
  * may be evicted, and then gets a new id. */
-#define GV_SESSIONS_PER_WORKER  1024u
-#define GV_SESSION_RECORD_BYTES 144u /* with its part of the index */
+#define GV_SESSIONS_PER_WORKER 1024u
+/* Limit of routing, in seconds: The time after a turn for which its session header makes a subagent
+ * or a replaced history count as begun. Beyond: Its first request is queued as a start. */
+#define GV_SESSION_TASK_S       1800u
+#define GV_SESSION_RECORD_BYTES 152u /* with its part of the index */
 
 /* Each kind is sure of a third of the table, and may use what the others leave. So neither single
  * prompts nor the turns of busy sessions push out a session that pauses. */
@@ -74,6 +80,7 @@ struct gv_session_query {
      * end there. NULL: the text is gone, and only whole blocks can be compared. */
     uint32_t (*end_at)(const void *owner, const struct gv_plan_leg *leg, uint32_t bytes);
     const void *owner;
+    uint32_t stamp; /* now; with 0, every turn is a recent one */
 };
 
 /** The session of a request. This changes nothing: a turn counts only once it is sent. */
