@@ -36,7 +36,7 @@ static uint64_t prefill_ms(const struct gv_probe_shared *shared, const struct gv
     if (worker->context_tokens > 0) {
         bytes = fmin(bytes, worker->context_tokens * estimate.bytes_per_token);
     }
-    return (uint64_t)fmin(GV_NOISE_FACTOR * bytes / estimate.service.prefill_bytes_per_ms,
+    return (uint64_t)fmin(GV_NOISE_FACTOR * gv_service_prefill_ms(&estimate.service, bytes, 0),
                           (double)shared->config->worker_busy_ms);
 }
 
@@ -145,7 +145,7 @@ static struct gv_speed_facts speed_facts(struct gv_load_table *table,
     uint32_t requests = load.own_count + load.remote_count;
     uint64_t watched_bytes = load.own_watched_bytes + load.remote_watched_bytes;
     /* The estimator lowers the speed of a worker that is marked, which must not excuse it. */
-    double bytes_per_ms = estimate.service.prefill_bytes_per_ms * fmax(slow_ratio, 1);
+    double bytes_per_ms = gv_service_peak_speed(&estimate.service) * fmax(slow_ratio, 1);
     struct gv_speed_facts facts = {
         .requests = requests,
         .batch_limit = gv_batch_limit_of(table, worker->index).requests,

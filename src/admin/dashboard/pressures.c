@@ -112,8 +112,10 @@ static double expected_wait_ms(const struct gv_service_time *service, const stru
                                uint64_t running, uint64_t waiting)
 {
     double places = fmax((double)running, 1);
+    double context_bytes = (double)(load->own_kv_bytes + load->remote_kv_bytes) * places /
+                           fmax((double)gv_load_sequences(*load), places);
     double answer_ms =
-        service->answer_tokens * (service->token_ms + service->crowd_ms * (places - 1));
+        service->answer_tokens * gv_service_token_ms(service, places - 1, context_bytes);
     return answer_ms * (double)waiting / places +
            (double)(load->own_bytes + load->remote_bytes) / service->prefill_bytes_per_ms;
 }

@@ -37,6 +37,7 @@ struct load_record {
     Mesh__EngineReport report;
     Mesh__Admission admission;
     Mesh__DecodeTimes decode;
+    Mesh__ContextSums contexts;
     Mesh__CacheEstimate cache;
     Mesh__CacheEstimate__Tier tiers[GV_TIER_COUNT];
     Mesh__Predictions predictions;
@@ -102,6 +103,11 @@ static void write_measurements(const struct gv_load_prompts *prompts, uint32_t t
     to->decode.beside_squared = prompts->service.of[GV_SERVICE_BESIDE_SQUARED];
     to->decode.beside_us = prompts->service.of[GV_SERVICE_BESIDE_US];
     to->load.decode = to->decode.responses > 0 ? &to->decode : NULL;
+    mesh__context_sums__init(&to->contexts);
+#define WRITE_SUM(name, field) to->contexts.field = prompts->contexts.of[GV_CONTEXT_##name];
+    GV_CONTEXT_SUM_LIST(WRITE_SUM)
+#undef WRITE_SUM
+    to->load.contexts = gv_record_part(&to->contexts);
     mesh__predictions__init(&to->predictions);
     to->predictions.count = prompts->cache_accuracy.count;
     to->predictions.predicted_tokens = prompts->cache_accuracy.predicted;

@@ -174,6 +174,10 @@ static struct gv_load_prompts measurements_of(const Mesh__Load *from)
         .cache_size = size_of(cache),
         .cache_fill = {.bytes = limit_sum(cache->fill_bytes),
                        .tokens = limit_sum(cache->fill_tokens)}};
+    const Mesh__ContextSums *contexts = gv_record_or_zeros(from->contexts);
+#define READ_SUM(name, field) prompts.contexts.of[GV_CONTEXT_##name] = limit_sum(contexts->field);
+    GV_CONTEXT_SUM_LIST(READ_SUM)
+#undef READ_SUM
     if ((uint32_t)cache->events < GV_EVENTS_STATE_COUNT) {
         prompts.listeners[cache->events] = 1;
     }

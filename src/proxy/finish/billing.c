@@ -9,7 +9,8 @@ uint64_t gv_billing_estimate_output(const struct gv_load_table *load, uint32_t w
                                     const struct gv_request_size *size, uint64_t ms)
 {
     struct gv_service_time speed = gv_load_belief(load, worker).service;
-    double decode_ms = (double)ms - (double)size->input.text_bytes / speed.prefill_bytes_per_ms;
+    double decode_ms =
+        (double)ms - gv_service_prefill_ms(&speed, (double)size->input.text_bytes, 0);
     uint64_t tokens =
         decode_ms > 0 && speed.token_ms > 0 ? (uint64_t)(decode_ms / speed.token_ms) : 0;
     return (size->max_tokens > 0 && tokens > size->max_tokens ? size->max_tokens : tokens) *

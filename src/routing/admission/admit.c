@@ -148,8 +148,9 @@ static double swap_share(const struct gv_applicant *applicant, uint32_t candidat
 static struct gv_quote quote_of(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_options *options = &applicant->policy->options;
-    double bytes = applicant->is_member ? 0 : gv_applicant_bytes(applicant, candidate);
     double speed = gv_applicant_speed(applicant, candidate);
+    /* The queue adds up bytes, so these are as many of a usual prompt as would take that long. */
+    double bytes = applicant->is_member ? 0 : gv_applicant_prefill_ms(applicant, candidate) * speed;
     double slots_lacking =
         (double)applicant->facts->load[candidate] + 1 - applicant->facts->slots[candidate];
     double lead_ms = (bytes + (double)applicant->facts->queued_bytes[candidate]) / speed +
@@ -176,8 +177,7 @@ static struct gv_quote quote_of(const struct gv_applicant *applicant, uint32_t c
  * is still cached, because letting it in evicts another one. */
 static uint32_t swap_cost_ms(const struct gv_applicant *applicant, uint32_t candidate)
 {
-    double prefill_ms =
-        gv_applicant_bytes(applicant, candidate) / gv_applicant_speed(applicant, candidate);
+    double prefill_ms = gv_applicant_prefill_ms(applicant, candidate);
     double ms = fmax(applicant->queue->yields_slots ? batch_share_ms(applicant, candidate) : 0,
                      applicant->is_member ? 0 : prefill_ms);
     double share = swap_share(applicant, candidate) * workers_serving_queue(applicant, candidate);
@@ -221,8 +221,9 @@ static enum outcome check_budgets(const struct gv_applicant *applicant, uint32_t
     }
     if (reason != GV_HOLD_SLOTS) {
         if (gv_budgets_may_pass_as_short(applicant, chosen)) {
-            hold->passing_blocks = (uint32_t)ceil(gv_applicant_bytes(applicant, chosen) /
-                                                  applicant->swapper.block_bytes);
+            double bytes =
+                gv_applicant_prefill_ms(applicant, chosen) * gv_applicant_speed(applicant, chosen);
+            hold->passing_blocks = (uint32_t)ceil(bytes / applicant->swapper.block_bytes);
             return GOES_TO_CHOSEN;
         }
         /* Under contention, the request must go to a worker with room. Otherwise room at any worker

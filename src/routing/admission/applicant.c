@@ -81,6 +81,17 @@ double gv_applicant_bytes(const struct gv_applicant *applicant, uint32_t candida
            (double)applicant->request->extra_bytes;
 }
 
+double gv_applicant_prefill_ms(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    const struct gv_policy_request *request = applicant->request;
+    const struct gv_service_time *service = applicant->facts->service[candidate];
+    double shared = (double)(request->prompt_bytes + request->extra_bytes) -
+                    gv_applicant_bytes(applicant, candidate);
+    /* If the engine chooses among ranks, each of them computes a prompt at a time. */
+    return gv_policy_prefill_ms(request, service, shared) * service->prefill_bytes_per_ms /
+           gv_applicant_speed(applicant, candidate);
+}
+
 bool gv_applicant_mean_exceeds(const struct gv_applicant *applicant,
                                double (*measure)(struct gv_load_table *, uint32_t), double bound)
 {

@@ -44,6 +44,9 @@ double gv_applicant_limit(const struct gv_applicant *applicant, uint32_t candida
  * 32,000 tokens, whether or not its own history is cached. */
 double gv_applicant_bytes(const struct gv_applicant *applicant, uint32_t candidate);
 
+/** The time in which the candidate computes gv_applicant_bytes(). */
+double gv_applicant_prefill_ms(const struct gv_applicant *applicant, uint32_t candidate);
+
 /** The seconds from the session's last turn to this one's arrival; 0: it had none lately. */
 uint32_t gv_applicant_cycle_s(const struct gv_applicant *applicant);
 
@@ -51,7 +54,7 @@ uint32_t gv_applicant_cycle_s(const struct gv_applicant *applicant);
 bool gv_applicant_mean_exceeds(const struct gv_applicant *applicant,
                                double (*measure)(struct gv_load_table *, uint32_t), double bound);
 
-/** The candidate's prefill speed in bytes per ms. */
+/** The speed at which the candidate computes a backlog of usual prompts, in bytes per ms. */
 static inline double gv_applicant_speed(const struct gv_applicant *applicant, uint32_t candidate)
 {
     return gv_load_prefill_speed(applicant->swapper.load, applicant->facts->index[candidate]);

@@ -28,7 +28,11 @@ static double longest_short_bytes(const struct gv_applicant *applicant, uint32_t
 {
     uint64_t limit =
         gv_working_set_bounds(&applicant->swapper, applicant->facts->index[candidate], 0).limit;
-    return fmin(SHORT_MS * gv_applicant_speed(applicant, candidate),
+    const struct gv_service_time *service = applicant->facts->service[candidate];
+    double at_peak = SHORT_MS * gv_applicant_speed(applicant, candidate) *
+                     gv_service_peak_speed(service) / service->prefill_bytes_per_ms;
+    /* This solves the equation of a prefill's time (service_time.h) for its bytes. */
+    return fmin(2 * at_peak / (1 + sqrt(1 + 2 * service->slowdown * at_peak)),
                 SHORT_SHARE * (double)limit * applicant->swapper.block_bytes);
 }
 

@@ -207,8 +207,11 @@ static void add_load(struct sample *sample, const struct gv_demand_sources *sour
      * the part of a decode step that is due to the rest of the batch. If the worker prefills 0.2 of
      * the time, and the batch adds 20 ms to a step of 20 ms, it is 0.2 + 0.8 x 0.5 = 0.6. */
     if (worker->pool != GV_POOL_PREFILL && requests > 0) {
-        double others_ms = speed.crowd_ms * fmax(fmin(requests, slots) / ranks - 1, 0);
-        double decoding = others_ms > 0 ? others_ms / (others_ms + speed.token_ms) : 0;
+        double each = kv_bytes > 0 ? (double)kv_bytes / requests : speed.mean_context_bytes;
+        double others_ms =
+            gv_service_crowd_ms(&speed, each) * fmax(fmin(requests, slots) / ranks - 1, 0);
+        double decoding =
+            others_ms > 0 ? others_ms / (others_ms + gv_service_token_ms(&speed, 0, each)) : 0;
         double crowding = share * (prefilling + (1 - prefilling) * decoding);
         sample->crowding += crowding;
         sample->crowded_requests += crowding * requests;

@@ -154,11 +154,13 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     after->slowness = gv_service_slowness(&kind, &own->service, recent);
     /* A worker's own prefill speed is a maximum, which does not show a recent slowdown. */
     bool has_own = own_prefill > 0 && after->slowness != 1 && after->slowness > recent;
-    after->service = (struct gv_service_time){
-        .prefill_bytes_per_ms = has_own ? own_prefill : kind.prefill_bytes_per_ms / after->slowness,
-        .token_ms = kind.token_ms * after->slowness,
-        .crowd_ms = kind.crowd_ms * after->slowness,
-        .answer_tokens = kind.answer_tokens};
+    after->service = kind;
+    gv_context_fit(&model->contexts, &after->service);
+    after->service.prefill_bytes_per_ms *=
+        has_own ? own_prefill / kind.prefill_bytes_per_ms : 1 / after->slowness;
+    after->service.token_ms *= after->slowness;
+    after->service.crowd_ms *= after->slowness;
+    after->service.context_ms *= after->slowness;
     bool is_measured = own->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || own_prefill > 0;
     bool has_peers = model->service.of[GV_SERVICE_ANSWERS] >= GV_ENOUGH_ANSWERS || prefill > 0;
     after->speed_source = is_measured || recent > 0 ? GV_SOURCE_MEASURED

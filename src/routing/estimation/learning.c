@@ -163,11 +163,11 @@ static enum gv_cache_finding classify_by_time(const struct observation *seen,
     if (saved <= (1 - NEARLY_ALL) * (seen->prompt - seen->from)) {
         return GV_FOUND_UNCLEAR; /* A hit would be lost in the prefill of the rest. */
     }
-    double prefilled = (double)answer->first_us / 1000 *
-                       seen->estimate.service.prefill_bytes_per_ms / seen->placement->block_bytes *
-                       seen->block;
+    double token_bytes = seen->placement->block_bytes / seen->block;
+    double miss_ms = gv_service_prefill_ms(&seen->estimate.service, saved * token_bytes,
+                                           seen->from * token_bytes);
     bool is_early = answer->is_timed && answer->first_us > 0 && seen->estimate.has_prefill_speed &&
-                    prefilled < (1 - NEARLY_ALL) * saved;
+                    (double)answer->first_us / 1000 < (1 - NEARLY_ALL) * miss_ms;
     return is_early ? GV_FOUND_HIT : GV_FOUND_OPEN;
 }
 
@@ -366,6 +366,8 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
         .queued_bytes = decision->queued_bytes,
         .overtaken_bytes = reservation->overtaken_bytes,
         .backlog_ms = reservation->backlog_ms,
+        .prompt_bytes = plan->text_bytes,
+        .kv_bytes = reservation->beside_kv_bytes,
         .is_stream = plan->leg_count == 2 || plan->stream,
         .first_us = answer->first_us,
         .total_us = answer->total_us,

@@ -251,7 +251,9 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
 static bool is_equal(const struct gv_service_time *a, const struct gv_service_time *b)
 {
     return a->prefill_bytes_per_ms == b->prefill_bytes_per_ms && a->token_ms == b->token_ms &&
-           a->crowd_ms == b->crowd_ms && a->answer_tokens == b->answer_tokens;
+           a->crowd_ms == b->crowd_ms && a->answer_tokens == b->answer_tokens &&
+           a->slowdown == b->slowdown && a->usual_bytes == b->usual_bytes &&
+           a->context_ms == b->context_ms && a->mean_context_bytes == b->mean_context_bytes;
 }
 
 /* Estimate the KV memory in use as the larger of two figures. The nodes' own count is current, but

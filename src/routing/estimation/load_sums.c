@@ -82,8 +82,54 @@ static double computed_ahead(const struct gv_load_served *served)
     return done + fmin((double)served->overtaken_bytes, unseen_max);
 }
 
+/* How much longer than at the peak speed a byte took in a sample, for each byte of its context. */
+static double slowdown_of(const struct cell *cell, double speed, double context)
+{
+    return (fmax(cell->peak_prefill, cell->mean_prefill) / speed - 1) / context;
+}
+
+/* Keep a sample of `speed` if it has the least slowdown in its class. It must have found next to no
+ * queue. A few bytes behind a long history do not count, since most of their time goes into
+ * tokenizing the history. */
+static void record_long_prefill(struct cell *cell, const struct gv_load_served *served,
+                                double speed)
+{
+    double own = (double)served->missing_bytes;
+    double context = (double)served->prompt_bytes - own / 2;
+    if (speed <= 0 || context < GV_CONTEXT_UNIT_BYTES || 4 * (double)served->queued_bytes > own ||
+        8 * own < context) {
+        return;
+    }
+    uint32_t class = (uint32_t)fmin(log2(context / GV_CONTEXT_UNIT_BYTES), CONTEXT_CLASSES - 1);
+    double known = cell->long_speeds[class] * gv_decay_by_count(GV_HALF_LIFE_ANSWERS);
+    cell->long_speeds[class] = known; /* so that an engine which has become slower is followed */
+    if (known <= 0 ||
+        slowdown_of(cell, speed, context) < slowdown_of(cell, known, cell->long_contexts[class])) {
+        cell->long_contexts[class] = context;
+        cell->long_speeds[class] = speed;
+    }
+}
+
+/* Put the sample with the least slowdown into `sums`. Only the three longest classes count, because
+ * the fixed times of a request hide the slowdown in shorter ones. One class would not do, because
+ * its only sample may have waited. */
+static void publish_long_prefill(const struct cell *cell, struct gv_context_sums *sums)
+{
+    double least = INFINITY;
+    for (uint32_t i = CONTEXT_CLASSES, left = 3; i-- > 0 && left > 0; left -= isfinite(least)) {
+        double speed = cell->long_speeds[i], context = cell->long_contexts[i];
+        if (speed > 0 && context > 0 && slowdown_of(cell, speed, context) < least) {
+            least = slowdown_of(cell, speed, context);
+            double bytes = speed * PUBLISHED_PREFILL_MS;
+            sums->of[GV_CONTEXT_LONG_BYTES] = (uint64_t)bytes;
+            sums->of[GV_CONTEXT_LONG_CONTEXT] = (uint64_t)(bytes * context / GV_CONTEXT_UNIT_BYTES);
+            sums->of[GV_CONTEXT_LONG_US] = PUBLISHED_PREFILL_MS * UINT64_C(1000);
+        }
+    }
+}
+
 /*
- * Update this node's estimate of the prefill speed. Waiting only makes a sample slower, so the
+ * Update this node's estimate of the peak prefill speed. Waiting only makes a sample slower, so the
  * estimate is the maximum of the samples.
  *
  * Under overload every request waits, and all samples are too slow. So a sample may also include
@@ -102,6 +148,7 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     double us = (double)(served->is_stream ? served->first_us : served->total_us);
     double iterations = served->is_stream ? 1 : (double)served->tokens;
     double sample = is_mostly_prefill(own, iterations) ? own * 1000 / us : 0;
+    record_long_prefill(cell, served, fmin(sample, GV_PREFILL_MOST));
     bool is_lone = served->is_stream && served->queued_bytes == 0;
     cell->prefill_count += sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1;
     if (cell->prefill_count < GV_ENOUGH_ANSWERS &&
@@ -131,10 +178,44 @@ static void record_loading(struct cell *cell, const struct gv_load_served *serve
         !is_mostly_prefill((double)bytes, 1)) {
         return;
     }
-    double rest_ms = rest_bytes / belief.service.prefill_bytes_per_ms + belief.service.token_ms;
+    double rest_ms =
+        gv_service_prefill_ms(&belief.service, rest_bytes, (double)bytes) + belief.service.token_ms;
     double us = (double)served->first_us - rest_ms * 1000;
     cell->sums[SUM_LOADED_BYTES + tier] += bytes;
     cell->sums[SUM_LOADED_US + tier] += (uint64_t)fmax(us, 0);
+}
+
+/* The batch is the average of that at the start and now, up to the engine's limit of `slots`. */
+static void record_decoding(struct gv_load_table *table, uint32_t worker,
+                            const struct gv_load_served *served, uint32_t slots,
+                            struct gv_context_sums *contexts)
+{
+    uint64_t prefill_us = served->first_us;
+    if (!served->is_stream) { /* an estimate: the first byte came with the last */
+        struct gv_service_time service = gv_load_belief(table, worker).service;
+        double own = (double)served->missing_bytes;
+        double ms = (double)served->queued_bytes / service.prefill_bytes_per_ms +
+                    gv_service_prefill_ms(&service, own, (double)served->prompt_bytes - own);
+        prefill_us = (uint64_t)(1000 * ms);
+    }
+    if (served->tokens < 2 || served->total_us <= prefill_us) {
+        return;
+    }
+    struct gv_load now = gv_load_get(table, worker);
+    uint64_t others = (served->load + gv_load_sequences(now)) / 2;
+    uint32_t beside = others < slots ? (uint32_t)others : slots - 1;
+    uint64_t us = served->total_us - prefill_us;
+    struct gv_service_sums one = {.of = {0}};
+    gv_service_note(&one, served->tokens - 1, us, beside);
+    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
+        cell_at(table, worker)->sums[SUM_SERVICE + i] += one.of[i];
+    }
+    if (one.of[GV_SERVICE_ANSWERS] > 0) {
+        double kv_bytes = (double)(served->kv_bytes + now.own_kv_bytes + now.remote_kv_bytes) / 2;
+        gv_context_note_response(contexts, served->tokens - 1, us, beside,
+                                 (double)served->prompt_bytes +
+                                     kv_bytes * beside / fmax((double)others, 1));
+    }
 }
 
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
@@ -150,24 +231,11 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     } else if (is_timed && served->is_stream && served->load < slots) {
         record_loading(cell, served, gv_load_belief(table, worker));
     }
-    uint64_t prefill_us = served->first_us;
-    if (!served->is_stream) { /* an estimate: the first byte came with the last */
-        double speed = gv_load_belief(table, worker).service.prefill_bytes_per_ms;
-        prefill_us =
-            (uint64_t)((double)(served->queued_bytes + served->missing_bytes) * 1000 / speed);
-    }
-    if (served->tokens < 2 || served->total_us <= prefill_us) {
-        return;
-    }
-    /* The other requests in the batch: the average of the load at the start and now, and at most
-     * the maximum batch size minus this one. */
-    struct gv_load now = gv_load_get(table, worker);
-    uint64_t beside = (served->load + gv_load_sequences(now)) / 2;
-    struct gv_service_sums one = {.of = {0}};
-    gv_service_note(&one, served->tokens - 1, served->total_us - prefill_us,
-                    beside < slots ? (uint32_t)beside : slots - 1);
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        cell->sums[SUM_SERVICE + i] += one.of[i];
+    struct gv_context_sums contexts = {.of = {0}};
+    gv_context_note_prompt(&contexts, served->prompt_bytes);
+    record_decoding(table, worker, served, slots, &contexts);
+    for (int i = 0; i < SUM_COUNT - SUM_CONTEXT; i++) {
+        cell->sums[SUM_CONTEXT + i] += contexts.of[i];
     }
 }
 
@@ -231,6 +299,10 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = sums[SUM_SERVICE + i];
     }
+    for (int i = 0; i < SUM_COUNT - SUM_CONTEXT; i++) {
+        prompts.contexts.of[i] = sums[SUM_CONTEXT + i];
+    }
+    publish_long_prefill(cell, &prompts.contexts);
     return prompts;
 }
 

@@ -35,9 +35,14 @@ enum sum {
     SUM_FILL_TOKENS,
     SUM_LOADED_BYTES, /* one sum per tier, as for SUM_LOADED_US */
     SUM_LOADED_US = SUM_LOADED_BYTES + GV_TIER_COUNT,
-    SUM_SERVICE = SUM_LOADED_US + GV_TIER_COUNT, /* by enum gv_service_sum */
-    SUM_COUNT = SUM_SERVICE + GV_SERVICE_SUM_COUNT
+    SUM_SERVICE = SUM_LOADED_US + GV_TIER_COUNT,      /* by enum gv_service_sum */
+    SUM_CONTEXT = SUM_SERVICE + GV_SERVICE_SUM_COUNT, /* by enum gv_context_sum */
+    SUM_COUNT = SUM_CONTEXT + GV_CONTEXT_LONG_BYTES
 };
+
+/* Long prefills are told apart by their mean context, which doubles from one class to the next. The
+ * first class begins at GV_CONTEXT_UNIT_BYTES, and the last has no end. */
+#define CONTEXT_CLASSES 10u
 
 /* See batch_limit.h. */
 struct batch {
@@ -61,10 +66,12 @@ struct cell {
     _Atomic bool has_tokens;
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
-    _Atomic uint64_t answer_count;   /* answers since `sums` were last halved */
-    _Atomic double peak_prefill;     /* bytes per ms, by this node's samples; 0: there are none */
-    _Atomic double mean_prefill;     /* bytes per ms, the mean of all nodes' peaks */
-    _Atomic uint64_t prefill_count;  /* this node's prefill samples; see record_prefill() */
+    _Atomic uint64_t answer_count;  /* answers since `sums` were last halved */
+    _Atomic double peak_prefill;    /* bytes per ms, by this node's samples; 0: there are none */
+    _Atomic double mean_prefill;    /* bytes per ms, the mean of all nodes' peaks */
+    _Atomic uint64_t prefill_count; /* this node's prefill samples; see record_prefill() */
+    /* The speed and the mean context in bytes of the best sample in each class; 0: it has none. */
+    _Atomic double long_speeds[CONTEXT_CLASSES], long_contexts[CONTEXT_CLASSES];
     _Atomic uint64_t empty_at_ms;    /* when the prefill backlog was last seen empty */
     _Atomic uint64_t dequeued_bytes; /* gv_load_dequeued_bytes() */
     _Atomic uint64_t computed_bytes, computed_at_ms; /* see computed_by() */

@@ -64,6 +64,8 @@ static const struct field fields[] = {
     {CELL(outcomes.lookups), U64, 1, 0},
     {CELL(store_reading), U64, 1, 0x1p52},
     {CELL(contacts), U64, CONTACT_WORDS, 0},
+    {CELL(long_speeds), REAL, CONTEXT_CLASSES, GV_PREFILL_MOST},
+    {CELL(long_contexts), REAL, CONTEXT_CLASSES, UINT32_MAX},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 

@@ -353,19 +353,19 @@ static uint64_t wait_here(const struct gv_fallback_request *request, uint32_t op
 static uint64_t prefill_ms(const struct gv_fallback_request *request)
 {
     const struct gv_plan *plan = request->query.plan;
-    double fastest = 0;
+    double least_ms = INFINITY;
     if (request->held->reason == GV_HOLD_SLOTS) {
         return 0;
     }
     for (uint32_t i = 0; i < request->view->count; i++) {
         const struct gv_worker *worker = &request->view->workers[i];
         if (worker->pool == plan->legs[0].pool && gv_worker_serves(worker, plan->model)) {
-            double speed = gv_load_belief(request->placement->load, worker->index)
-                               .service.prefill_bytes_per_ms;
-            fastest = speed > fastest ? speed : fastest;
+            struct gv_service_time service =
+                gv_load_belief(request->placement->load, worker->index).service;
+            least_ms = fmin(least_ms, gv_service_prefill_ms(&service, (double)plan->text_bytes, 0));
         }
     }
-    return fastest > 0 ? (uint64_t)((double)plan->text_bytes / fastest) : 0;
+    return isfinite(least_ms) ? (uint64_t)least_ms : 0;
 }
 
 /* A long wait moves a request only to later options, so it cannot oscillate between two queues. */

@@ -161,6 +161,19 @@ static inline uint64_t gv_policy_added_bytes(const struct gv_policy_request *req
     return (uint64_t)each * (1 + request->extra_sequences) + request->extra_bytes;
 }
 
+/* The time to compute the request behind `cached_bytes` of its prompt. The other prompts of a batch
+ * are taken to be as long as that one. */
+static inline double gv_policy_prefill_ms(const struct gv_policy_request *request,
+                                          const struct gv_service_time *service,
+                                          double cached_bytes)
+{
+    double bytes = (double)request->prompt_bytes;
+    double ms = gv_service_prefill_ms(service, bytes - cached_bytes, cached_bytes);
+    return request->extra_bytes == 0
+               ? ms
+               : ms + (double)request->extra_bytes * gv_service_prefill_ms(service, 1, bytes / 2);
+}
+
 /* The factor by which loads may differ and still count as even. */
 static inline double gv_policy_load_bound(const struct gv_policy *policy)
 {

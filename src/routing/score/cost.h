@@ -78,9 +78,14 @@ static inline double gv_offer_running(const struct gv_offer *offer)
     return offer->load < offer->slots ? offer->load : offer->slots;
 }
 
-static inline double gv_offer_token_ms(const struct gv_offer *offer)
+/** The time between two tokens once the request has joined the batch. A worker whose memory is not
+ * counted has mean contexts. */
+static inline double gv_offer_token_ms(const struct gv_cost_job *job, const struct gv_offer *offer)
 {
-    return offer->service->token_ms + offer->service->crowd_ms * gv_offer_running(offer);
+    double each = offer->kv_bytes > 0 && offer->load > 0 ? offer->kv_bytes / offer->load
+                                                         : offer->service->mean_context_bytes;
+    return gv_service_token_ms(offer->service, gv_offer_running(offer),
+                               gv_offer_running(offer) * each + (double)job->request->prompt_bytes);
 }
 
 /** The tokens of the other responses at the worker. A prefill worker generates one. */
@@ -94,10 +99,10 @@ static inline double gv_offer_usual_tokens(const struct gv_cost_job *job,
 static inline double gv_offer_prefill_ms(const struct gv_cost_job *job,
                                          const struct gv_offer *offer)
 {
-    double bytes =
-        (double)(job->request->prompt_bytes + job->request->extra_bytes) - job->known_bytes +
-        gv_offer_share(offer, job->known_bytes - offer->saved_bytes - offer->store_bytes);
-    return job->only_decodes ? 0 : bytes / offer->service->prefill_bytes_per_ms;
+    double had = offer->saved_bytes + offer->store_bytes;
+    double new_ms = gv_policy_prefill_ms(job->request, offer->service, job->known_bytes);
+    double copy_ms = gv_service_prefill_ms(offer->service, job->known_bytes - had, had);
+    return job->only_decodes ? 0 : new_ms + gv_offer_share(offer, copy_ms);
 }
 
 #endif

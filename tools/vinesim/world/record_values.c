@@ -163,7 +163,7 @@ static uint16_t hash_bytes(struct gv_slice packed)
 }
 
 /* The old form of an engine's report has no serial, deferred requests or store, and its age grows
- * at each relay. */
+ * at each relay. That of a load has no sums of contexts. */
 static uint16_t hash_load(struct gv_slice packed)
 {
     uint8_t bytes[GV_UNKNOWN_VALUE_MAX];
@@ -175,7 +175,9 @@ static uint16_t hash_load(struct gv_slice packed)
         load->report->has_store = false;
         load->report->age_ms = 0;
     }
-    size_t len = mesh__load__pack(load, bytes);
+    Mesh__Load compared = *load;
+    compared.contexts = NULL;
+    size_t len = mesh__load__pack(&compared, bytes);
     mesh__load__free_unpacked(load, NULL);
     return hash_bytes(gv_slice_of(bytes, len));
 }

@@ -10,8 +10,8 @@
 #ifndef GV_ROUTING_LOAD_H
 #define GV_ROUTING_LOAD_H
 
+#include "grapevine/routing/estimation/context_sums.h"
 #include "grapevine/routing/estimation/engine_cache.h"
-#include "grapevine/routing/estimation/service_time.h"
 #include "grapevine/routing/estimation/source.h"
 #include "grapevine/routing/workers/worker.h"
 
@@ -102,12 +102,13 @@ struct gv_cache_fill {
 struct gv_load_prompts {
     uint64_t bytes; /* prompts with a known number of tokens: their bytes ... */
     uint64_t tokens;
-    uint64_t prefill_bytes; /* divided by `prefill_us`, the prefill speed */
+    uint64_t prefill_bytes; /* divided by `prefill_us`, the peak prefill speed */
     uint64_t prefill_us;    /* 0: the speed is not measured yet */
     struct gv_cache_accuracy cache_accuracy;
     struct gv_cache_size cache_size;
     struct gv_cache_fill cache_fill;
     struct gv_service_sums service;
+    struct gv_context_sums contexts;
     struct gv_tier_sums tiers[GV_TIER_COUNT];
     uint64_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
 };
@@ -119,6 +120,8 @@ struct gv_load_served {
     uint64_t overtaken_bytes; /* the part of them that was still queued at its first byte */
     uint64_t backlog_ms;      /* gv_load_backlog_ms() when the request was sent */
     uint64_t missing_bytes;   /* uncached bytes of its own prompt */
+    uint64_t prompt_bytes;    /* all its bytes */
+    uint64_t kv_bytes;        /* KV memory that other requests held when it was sent */
     bool is_stream;           /* false: the response arrived in one piece */
     uint64_t first_us;        /* time from sending the request to the first byte of the response */
     uint64_t total_us;        /* time to the last byte */

@@ -1,9 +1,14 @@
 /*
  * service_time.h - the speed of an engine, from sums over its answers; see estimator.h. Pure.
  *
- * Prefill takes a time in proportion to the uncached bytes of a prompt. In decode,
+ * Attention reads the whole context for each token, so both phases slow down as that grows:
  *
+ *      prefill of n bytes behind c cached ones = a x n x (1 + slowdown x (c + n / 2))
  *      time between two tokens = token_ms + crowd_ms x (other requests in the batch)
+ *                                + context_ms x (bytes by which its contexts exceed the mean ones)
+ *
+ * An engine that computes 100,000 tokens a second at first, and half as many behind 16,000, takes
+ * 9.6 s for a prompt of 160,000 tokens, and not 1.6 s. context_sums.h fits these two terms.
  */
 #ifndef GV_ROUTING_SERVICE_TIME_H
 #define GV_ROUTING_SERVICE_TIME_H
@@ -27,11 +32,46 @@ struct gv_service_sums {
 
 /* The speed of an engine. */
 struct gv_service_time {
+    /* For a whole prompt of `usual_bytes`. It prices many prompts together, such as a backlog. */
     double prefill_bytes_per_ms;
-    double token_ms;      /* time between two tokens of a request that runs alone */
-    double crowd_ms;      /* added by each other request in the batch; above 0 */
-    double answer_tokens; /* average length of an answer; at least 1 */
+    double token_ms;           /* time between two tokens of a request that runs alone */
+    double crowd_ms;           /* added by each other request in the batch; above 0 */
+    double answer_tokens;      /* average length of an answer; at least 1 */
+    double slowdown;           /* of prefill, for each byte of context; 0: none was seen */
+    double usual_bytes;        /* the mean length of prompts, each weighted by its length */
+    double context_ms;         /* added to the time between two tokens by each byte of context */
+    double mean_context_bytes; /* of a request in the batch */
 };
+
+/** The prefill speed at the beginning of a prompt, where it is highest, in bytes per ms. */
+static inline double gv_service_peak_speed(const struct gv_service_time *service)
+{
+    return service->prefill_bytes_per_ms * (1 + service->slowdown * service->usual_bytes / 2);
+}
+
+/** The time to compute `bytes` of one prompt behind `cached_bytes`. */
+static inline double gv_service_prefill_ms(const struct gv_service_time *service, double bytes,
+                                           double cached_bytes)
+{
+    return bytes * (1 + service->slowdown * (cached_bytes + bytes / 2)) /
+           gv_service_peak_speed(service);
+}
+
+/** What one more request with `context_bytes` adds to the time between two tokens. */
+static inline double gv_service_crowd_ms(const struct gv_service_time *service,
+                                         double context_bytes)
+{
+    return service->crowd_ms + service->context_ms * (context_bytes - service->mean_context_bytes);
+}
+
+/** The time between two tokens in a batch of one request and `others`, which together have
+ * `context_bytes`. */
+static inline double gv_service_token_ms(const struct gv_service_time *service, double others,
+                                         double context_bytes)
+{
+    return service->token_ms + service->crowd_ms * others +
+           service->context_ms * (context_bytes - service->mean_context_bytes * (others + 1));
+}
 
 /* Defaults until there are samples: a typical engine, and a chat answer. */
 #define GV_PREFILL_USUAL               32.0 /* bytes per ms: 8,000 tokens of 4 bytes per second */

@@ -48,12 +48,13 @@ static struct sample sample_from_ttft(const struct gv_plan *plan,
     const struct gv_decision *decision = &reservation->decision;
     bool shows_ttft = plan->stream || plan->leg_count > 1;
     double steps = shows_ttft ? 1 : (double)answer->output_tokens;
-    double own_ms =
-        ((double)(plan->text_bytes - decision->held_bytes) - bytes) / service.prefill_bytes_per_ms +
-        steps * (service.token_ms + service.crowd_ms * decision->sequences);
+    double held = (double)decision->held_bytes, all = (double)plan->text_bytes;
+    double own_ms = gv_service_prefill_ms(&service, all - held - bytes, held + bytes) +
+                    steps * gv_service_token_ms(&service, decision->sequences,
+                                                all + (double)reservation->beside_kv_bytes);
     double queue_ms = (double)(decision->queued_bytes - reservation->overtaken_bytes) /
                       service.prefill_bytes_per_ms;
-    double compute_ms = bytes / service.prefill_bytes_per_ms;
+    double compute_ms = gv_service_prefill_ms(&service, bytes, held);
     double ms = (double)(shows_ttft ? answer->first_us : answer->total_us) / 1000;
     /* The prompts ahead were half computed on average. */
     double error = (fmin(queue_ms, ms) + own_ms) / compute_ms;

@@ -9,6 +9,6 @@ double gv_cost_affinity(const struct gv_cost_job *job, const struct gv_offer *of
         return 0;
     }
     bool is_away = job->home != NULL && job->home != offer->worker;
-    double bytes = job->known_bytes - (is_away ? 0 : offer->saved_bytes + offer->store_bytes);
-    return GV_RECOMPUTE_WEIGHT * bytes / offer->service->prefill_bytes_per_ms;
+    double had = is_away ? 0 : offer->saved_bytes + offer->store_bytes;
+    return GV_RECOMPUTE_WEIGHT * gv_service_prefill_ms(offer->service, job->known_bytes - had, had);
 }

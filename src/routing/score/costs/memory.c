@@ -15,7 +15,7 @@ double gv_cost_memory(const struct gv_cost_job *job, const struct gv_offer *offe
     }
     double must_end = ceil(fmin(excess / offer->kv_bytes, 1) * offer->load);
     double wait_ms = must_end / gv_offer_running(offer) * gv_offer_usual_tokens(job, offer) *
-                     gv_offer_token_ms(offer);
+                     gv_offer_token_ms(job, offer);
     return fmax(wait_ms - gv_cost_slot(job, offer), 0) + gv_cost_prefill(job, offer) +
            GV_RECOMPUTE_WEIGHT * gv_offer_prefill_ms(job, offer);
 }

@@ -14,5 +14,5 @@ double gv_cost_model_slot(const struct gv_cost_job *job, const struct gv_offer *
         responses = here->blocking_requests + models_ahead;
     }
     return GV_TTFT_WEIGHT * responses / here->slots * gv_offer_usual_tokens(job, offer) *
-           gv_offer_token_ms(offer);
+           gv_offer_token_ms(job, offer);
 }
