@@ -343,6 +343,11 @@ static bool choose_branch(const struct search *search, uint32_t number, uint8_t 
         /* A prompt that was edited far from its end still extends one of its older turns. */
         return !search->is_next_turn && search->fate == GV_FATE_CONTINUED;
     }
+    /* A history that has gone on since was not replaced: the other request only had its name. */
+    if ((earlier->flags & GV_TURN_REPLACES) != 0 && search->latest.end != earlier->end &&
+        parent_of(&search->latest) == parent_of(earlier)) {
+        return false;
+    }
     uint32_t since = number - 1 - earlier->number;
     *branch = (uint8_t)(since < GV_TURN_BRANCHES ? since : 0);
     return since < GV_TURN_BRANCHES;

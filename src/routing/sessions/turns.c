@@ -53,8 +53,10 @@ static void settle(struct gv_turn_table *sessions, struct gv_turn_record *record
     const struct gv_turn *rival = &latest->turn;
     if (turn->number == rival->number + 1 && turn->branch == 0) {
         gv_turn_table_settle(sessions, latest, GV_FATE_CONTINUED);
-    } else if (turn->number == rival->number && turn->number < UINT16_MAX) {
-        if (turn->blocks != rival->blocks ? turn->blocks > rival->blocks : turn->end > rival->end) {
+    } else if (turn->number <= rival->number && turn->number < UINT16_MAX) {
+        bool is_longer =
+            turn->blocks != rival->blocks ? turn->blocks > rival->blocks : turn->end > rival->end;
+        if (turn->number == rival->number && is_longer) {
             gv_turn_table_settle(sessions, latest, GV_FATE_OUTRUN);
         } else {
             record->fate = GV_FATE_OUTRUN;
