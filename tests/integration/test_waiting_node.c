@@ -35,7 +35,7 @@ static bool admin_says(struct gv_world_node *node, const char *path, const char 
     return strstr(reply.body, text) != NULL;
 }
 
-static struct gv_world_node *start_paused(const char *config)
+static struct gv_world_node *start_awake(const char *config)
 {
     struct gv_fake *engine = add_engine(MODELS("a", "vllm"));
     gv_engine_serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
@@ -43,8 +43,19 @@ static struct gv_world_node *start_paused(const char *config)
         ROUTER(OFTEN, "--threads", "3", "--api-key", "all", "--admin-access", "clients", "--config",
                gv_test_file("node.yaml", config));
     GV_AWAIT(gv_world_node_is_ready(node));
-    gv_engine_serve(engine, "GET /is_sleeping", 200, "{\"is_sleeping\":true}");
+    return node;
+}
+
+static void pause_engine(struct gv_world_node *node)
+{
+    gv_engine_serve(&gv_fakes[0], "GET /is_sleeping", 200, "{\"is_sleeping\":true}");
     GV_AWAIT(admin_says(node, "/grapevine/v1/explain", chat_body("a", 9), "\"waits\":true"));
+}
+
+static struct gv_world_node *start_paused(const char *config)
+{
+    struct gv_world_node *node = start_awake(config);
+    pause_engine(node);
     return node;
 }
 
@@ -128,7 +139,56 @@ static void request_without_a_header_has_the_class_of_its_tenant_as_last_loaded(
     gv_world_end(&world);
 }
 
+#define USER(text) "{\"role\":\"user\",\"content\":\"" text "\"}"
+#define THEN(text) ",{\"role\":\"assistant\",\"content\":\"So?\"}," USER(text)
+
+static int send_messages(const struct gv_world_node *node, const char *tenant, const char *headers,
+                         const char *messages)
+{
+    char all[512];
+    char body[512];
+    (void)snprintf(all, sizeof all, SHARED "x-smg-tenant-id: %s\r\nx-stainless-timeout: 0.2\r\n%s",
+                   tenant, headers);
+    (void)snprintf(body, sizeof body, "{\"model\":\"a\",\"messages\":[%s]}", messages);
+    return gv_talk_post_with(node->port, "/v1/chat/completions", all, body);
+}
+
+/* The same requests are starts for another tenant. Those come last, so the first ones have
+ * outlasted their timeouts by then. */
+static void turns_and_subagents_of_a_begun_task_outwait_the_timeout_that_they_state(void)
+{
+    static const struct {
+        const char *headers, *messages;
+    } rows[] = {
+        {"", USER("Go") THEN("On") THEN("Further")},
+        {"x-session-id: main\r\n", "{\"role\":\"system\",\"content\":\"New\"}," USER("Summary")},
+        {"x-claude-code-session-id: main\r\nx-claude-code-agent-id: a\r\n", USER("A")},
+        {"session-id: main\r\nthread-id: b\r\nx-codex-parent-thread-id: main\r\n", USER("B")},
+        {"x-session-id: c\r\nx-parent-session-id: main\r\n", USER("C")}};
+    int fds[sizeof rows / sizeof rows[0]];
+    const char *own = "x-session-id: main\r\n";
+    struct gv_world_node *node = start_awake("trust_tenant_header: true\n");
+    CU_ASSERT_EQUAL(gv_talk_finish(send_messages(node, "t", own, USER("Go"))).status, 200);
+    CU_ASSERT_EQUAL(gv_talk_finish(send_messages(node, "t", own, USER("Go") THEN("On"))).status,
+                    200);
+    pause_engine(node);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        fds[i] = send_messages(node, "t", rows[i].headers, rows[i].messages);
+    }
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_reply reply =
+            gv_talk_finish(send_messages(node, "other", rows[i].headers, rows[i].messages));
+        GV_ASSERT_REPLY(reply, 429, "0.15 s by x-stainless-timeout, waiting for 'worker'");
+    }
+    gv_engine_serve(&gv_fakes[0], "GET /is_sleeping", 200, "{\"is_sleeping\":false}");
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        CU_ASSERT_EQUAL(gv_talk_finish(fds[i]).status, 200);
+    }
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/waiting_node",
          GV_CASE(operator_sees_who_has_waited_for_how_long_and_for_what),
          GV_CASE(reload_that_turns_admission_off_ends_the_wait_for_a_paused_engine),
-         GV_CASE(request_without_a_header_has_the_class_of_its_tenant_as_last_loaded))
+         GV_CASE(request_without_a_header_has_the_class_of_its_tenant_as_last_loaded),
+         GV_CASE(turns_and_subagents_of_a_begun_task_outwait_the_timeout_that_they_state))

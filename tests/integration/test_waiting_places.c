@@ -164,72 +164,24 @@ static void nearer_one_of_the_stated_timeout_and_the_queue_timeout_holds(void)
     stop();
 }
 
-static int post_second_turn(const char *headers)
-{
-    static char body[4 * COLD_BYTES];
-    char news[2 * COLD_BYTES];
-    const char *first = body_of((struct ask){.user = FIRST});
-    gv_world_prompt(news, sizeof news, RETRY);
-    (void)snprintf(body, sizeof body,
-                   "%.*s,{\"role\":\"assistant\",\"content\":\"So?\"},{\"role\":\"user\","
-                   "\"content\":\"%s\"}]}",
-                   (int)strlen(first) - 2, first, news);
-    return gv_talk_post_with(rig.port, CHAT, headers, body);
-}
-
-/* The stream of Go's SDK comes last, so all others have outlasted their timeouts when it ends. The
- * session's engine has left, so its second turn has to wait too. */
-static void all_wait_on_whose_timeout_is_reset_or_unknown_or_whose_session_has_begun(void)
+/* The stream of Go's SDK comes last, so all others have outlasted their timeouts when it ends. */
+static void requests_wait_on_if_their_timeout_is_reset_or_unknown(void)
 {
     init(1);
     rig.config.sse_keepalive_ms = 1;
     start();
-    CU_ASSERT(is_answered(POST(.user = FIRST)));
-    (void)add_engine(GV_POOL_REGULAR);
-    gv_rig_set_state(&rig, gv_fakes[0].url, GV_WORKER_DRAINING);
     close_queue();
-    int fds[] = {post_second_turn(STATED), POST(.user = 4, .is_stream = true, .headers = STATED),
+    int fds[] = {POST(.user = 4, .is_stream = true, .headers = STATED),
                  POST(.user = 5, .is_stream = true, .headers = "x-stainless-read-timeout: 1\r\n"),
                  POST(.user = 6, .headers = "x-stainless-timeout: NOT_GIVEN\r\n")};
-    GV_AWAIT_THAT(waiting(), ==, 4);
+    GV_AWAIT_THAT(waiting(), ==, 3);
     struct gv_reply reply =
         gv_talk_finish(POST(.user = 7, .is_stream = true,
                             .headers = "x-stainless-lang: go\r\nx-stainless-timeout: 2\r\n"));
     GV_ASSERT_REPLY(reply, 200, "1.5 s by x-stainless-timeout");
-    CU_ASSERT_EQUAL(waiting(), 4);
+    CU_ASSERT_EQUAL(waiting(), 3);
     gv_queues_suspend(rig.shared.queues, true);
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
-        CU_ASSERT(is_answered(fds[i]));
-    }
-    stop();
-}
-
-/* The refused requests come last, so the others have outlasted their timeouts by then. */
-static void subagent_of_a_begun_task_is_no_start_unless_it_is_another_tenants(void)
-{
-    static const char *const subagents[] = {
-        "x-claude-code-session-id: main\r\nx-claude-code-agent-id: a\r\n",
-        "session-id: main\r\nthread-id: b\r\nx-codex-parent-thread-id: main\r\n",
-        "x-session-id: c\r\nx-parent-session-id: main\r\n"};
-    int fds[3];
-    char headers[256];
-    init(1);
-    rig.config.trust_tenant_header = true;
-    start();
-    CU_ASSERT(is_answered(POST(.user = FIRST, .headers = "x-session-id: main\r\n")));
-    close_queue();
-    for (int i = 0; i < 3; i++) {
-        (void)snprintf(headers, sizeof headers, "%sx-stainless-timeout: 0.01\r\n", subagents[i]);
-        fds[i] = ENQUEUE(.user = LATER + i, .headers = headers);
-    }
-    for (int i = 0; i < 3; i++) {
-        (void)snprintf(headers, sizeof headers,
-                       "%sx-stainless-timeout: 0.2\r\nx-smg-tenant-id: other\r\n", subagents[i]);
-        CU_ASSERT_EQUAL(gv_talk_finish(POST(.user = LATER + 3 + i, .headers = headers)).status,
-                        429);
-    }
-    gv_queues_suspend(rig.shared.queues, true);
-    for (int i = 0; i < 3; i++) {
         CU_ASSERT(is_answered(fds[i]));
     }
     stop();
@@ -243,5 +195,4 @@ GV_SUITE("integration/waiting_places",
          GV_CASE(released_request_keeps_its_place_only_if_its_client_has_got_no_output),
          GV_CASE(start_is_refused_at_its_stated_timeout_on_every_route_and_keeps_its_place),
          GV_CASE(nearer_one_of_the_stated_timeout_and_the_queue_timeout_holds),
-         GV_CASE(all_wait_on_whose_timeout_is_reset_or_unknown_or_whose_session_has_begun),
-         GV_CASE(subagent_of_a_begun_task_is_no_start_unless_it_is_another_tenants))
+         GV_CASE(requests_wait_on_if_their_timeout_is_reset_or_unknown))
