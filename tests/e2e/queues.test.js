@@ -100,8 +100,8 @@ describe('requests that wait', { concurrency: true }, () => {
       await until('only the later requests wait', async () => await waitingAt(a) === 2);
       return new Response('{}', { status: response.status, headers: { 'retry-after-ms': '1' } });
     };
-    const client = new OpenAI({ baseURL: `${a.url}/v1`, apiKey: 'unused', timeout: 5000, maxRetries: 1, fetch: balanced });
-    const outcome = client.chat.completions.create({ ...JSON.parse(longChat()), stream: false }).catch((error) => error);
+    const client = new OpenAI({ baseURL: `${a.url}/v1`, apiKey: 'unused', maxRetries: 1, fetch: balanced });
+    const outcome = client.chat.completions.create({ ...JSON.parse(longChat()), stream: false }, { timeout: 5000 }).catch((error) => error);
     await until('the first try is refused', () => refusals.length > 0);
     assert.ok(refusals[0].status === 429 && refusals[0].pause >= 1);
     assert.match(refusals[0].text, /4 s by x-stainless-timeout.*expect to wait \d+ s more/);

@@ -114,9 +114,16 @@ describe('a stream that waits', { concurrency: true }, () => {
     const { router, pause } = await startPausable(t, '3600');
     await pause();
     // The SDK states its timeout, but does not act on it, so that the speed of the machine is of no account.
-    const options = { timeout: 1000, fetch: (url, init) => fetch(url, { ...init, signal: null }) };
-    await Promise.all(Object.entries(readers).map(([api, read]) => assert.rejects(read(router.url, options), {
-      status: 429, message: /0\.75 s by x-stainless-timeout.*expect to wait/ }, api)));
+    const options = { fetch: (url, init) => fetch(url, { ...init, signal: AbortSignal.timeout(60000) }) };
+    // OpenAI's SDK states only the timeout of a single request, and not that of its client.
+    const timeout = 1000;
+    const calls = [false, true].flatMap((stream) => [
+      openai(router.url, options).chat.completions.create({ model, messages, stream }, { timeout }),
+      openai(router.url, options).responses.create({ model, input: 'Hello', stream }, { timeout }),
+      anthropic(router.url, { ...options, timeout }).messages.create({ model, messages, max_tokens: 5, stream })]);
+    calls.push(openai(router.url, options).embeddings.create({ model, input: 'Hello' }, { timeout }));
+    await Promise.all(calls.map((call) =>
+      assert.rejects(call, { status: 429, message: /0\.75 s by x-stainless-timeout.*expect to wait/ })));
   });
 
   test('so does each SDK for Python', async (t) => {
