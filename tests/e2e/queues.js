@@ -10,6 +10,13 @@ import { read } from './views.js';
 export const longChat = (model = 'mock-model') => JSON.stringify({ model, stream: true,
   messages: [{ role: 'user', content: randomBytes(300000).toString('hex') }] });
 
+// The headers of an SDK, with a hundredth of the timeout that it states. So its own timer plays no part on a slow machine.
+export const hastened = (given) => {
+  const headers = new Headers(given);
+  headers.set('x-stainless-timeout', headers.get('x-stainless-timeout') / 100);
+  return headers;
+};
+
 export const startStuckCluster = async (t, count, ...more) => {
   const engine = await startEngine(t, '--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
   const flags = ['--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',

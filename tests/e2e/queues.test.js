@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import OpenAI from 'openai';
 import { inMesh, needsReleases, releaseOf, startNode } from './cluster.js';
 import { stop } from './programs.js';
-import { longChat, startStuckCluster } from './queues.js';
+import { hastened, longChat, startStuckCluster } from './queues.js';
 import { until } from './until.js';
 import { awaitMetric, metricsOf, overviewWhen, read } from './views.js';
 import { vinectl, vinectlAt } from './vinectl.js';
@@ -91,17 +91,16 @@ describe('requests that wait', { concurrency: true }, () => {
     const [a, b] = nodes;
     const refusals = [];
     const gate = new AbortController();
-    // The SDK's timer ends no try, and its pause is cut short. The second try states no timeout, so it stays.
+    // The SDK's pause is cut short. Its second try states the whole timeout, so it stays.
     const balanced = async (url, init) => {
-      const headers = new Headers(init.headers);
-      if (refusals.length > 0) headers.delete('x-stainless-timeout');
+      const headers = refusals.length > 0 ? init.headers : hastened(init.headers);
       const response = await fetch(`${nodes[refusals.length].url}${new URL(url).pathname}`, { ...init, headers, signal: gate.signal });
       refusals.push({ status: response.status, pause: Number(response.headers.get('retry-after')), text: await response.text() });
       await until('only the later requests wait', async () => await waitingAt(a) === 2);
       return new Response('{}', { status: response.status, headers: { 'retry-after-ms': '1' } });
     };
     const client = new OpenAI({ baseURL: `${a.url}/v1`, apiKey: 'unused', maxRetries: 1, fetch: balanced });
-    const outcome = client.chat.completions.create({ ...JSON.parse(longChat()), stream: false }, { timeout: 5000 }).catch((error) => error);
+    const outcome = client.chat.completions.create({ ...JSON.parse(longChat()), stream: false }, { timeout: 500000 }).catch((error) => error);
     await until('the first try is refused', () => refusals.length > 0);
     assert.ok(refusals[0].status === 429 && refusals[0].pause >= 1);
     assert.match(refusals[0].text, /4 s by x-stainless-timeout.*expect to wait \d+ s more/);

@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
 import { startEngine, startNode } from './cluster.js';
+import { hastened } from './queues.js';
 import { until } from './until.js';
 import { workersOf } from './views.js';
 
@@ -113,10 +114,9 @@ describe('a stream that waits', { concurrency: true }, () => {
   test('each SDK gets a refusal in place of its own timeout, if no keep-alive comes first', async (t) => {
     const { router, pause } = await startPausable(t, '3600');
     await pause();
-    // The SDK states its timeout, but does not act on it, so that the speed of the machine is of no account.
-    const options = { fetch: (url, init) => fetch(url, { ...init, signal: AbortSignal.timeout(60000) }) };
+    const options = { fetch: (url, init) => fetch(url, { ...init, headers: hastened(init.headers) }) };
     // OpenAI's SDK states only the timeout of a single request, and not that of its client.
-    const timeout = 1000;
+    const timeout = 100000;
     const calls = [false, true].flatMap((stream) => [
       openai(router.url, options).chat.completions.create({ model, messages, stream }, { timeout }),
       openai(router.url, options).responses.create({ model, input: 'Hello', stream }, { timeout }),

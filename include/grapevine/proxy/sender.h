@@ -14,7 +14,7 @@
 
 #define GV_SENDER_TTL_HEADER  "x-llm-d-inference-ttl"
 #define GV_SENDER_TTFT_HEADER "x-llm-d-slo-ttft-ms"
-/* Limit of queues, in milliseconds: How long before the timeout that its client states a queued
+/* Limit of queues, in ms: How long before the timeout that its client states a queued
  * start gets 429. Beyond: A timeout under four times this is cut by a quarter instead. */
 #define GV_SENDER_TIMEOUT_LEAD_MS 1000u
 

@@ -224,7 +224,7 @@ static void timeout_that_is_no_positive_number_is_ignored(void)
     }
     /* A number beyond 64 bits does not wrap around to a short time. */
     uint64_t ms = gv_sender_patience(HEAD(TIMEOUT, "18446744073709551617"), 0).ms;
-    CU_ASSERT(ms == 0 || ms > 86400000);
+    GV_ASSERT_THAT(ms > 0 ? ms : UINT64_MAX, >, 86400000);
 }
 
 static void request_that_asks_for_no_class_gets_that_of_its_tenant(void)

@@ -173,8 +173,8 @@ static void play_round(uint32_t forks, bool races)
     }
     for (uint32_t i = 0; i < forks; i++) {
         begin_turn(&world.forks[order[i]]);
-        CU_ASSERT(world.forks[order[i]].session.turns > 0 &&
-                  world.forks[order[i]].session.is_begun);
+        GV_ASSERT_THAT(world.forks[order[i]].session.turns, >, 0);
+        CU_ASSERT(world.forks[order[i]].session.is_begun);
         if (!races || i + 1 == forks) {
             gossip();
         }
@@ -197,8 +197,11 @@ static void forks_are_begun_at_once_and_sessions_of_their_own_from_their_second_
             struct line *fork = &world.forks[at];
             uint32_t id = fork->session.id;
             take_turn(fork);
-            CU_ASSERT(fork->session.turns > 0 && fork->session.is_begun);
-            CU_ASSERT(++turns[at] < 3 || fork->session.id == id);
+            GV_ASSERT_THAT(fork->session.turns, >, 0);
+            CU_ASSERT(fork->session.is_begun);
+            if (++turns[at] == 3) {
+                CU_ASSERT_EQUAL(fork->session.id, id);
+            }
         }
         CU_ASSERT_EQUAL(count_sessions(forks), forks);
         close_world();
