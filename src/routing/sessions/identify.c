@@ -6,6 +6,7 @@ struct search {
     const struct gv_session_query *query;
     const struct gv_plan_leg *leg; /* the one whose fingerprints are tried */
     uint32_t position;             /* of the request */
+    bool has_waited;               /* no earlier turn was known when the request was read */
     /* What a rule has found: */
     struct gv_turn earlier; /* the turn that the request continues */
     struct gv_turn latest;  /* of the same session */
@@ -322,21 +323,34 @@ static bool is_left_behind(const struct search *search)
     return parent > parent_of(&search->earlier) && parent != search->earlier.number;
 }
 
+/* A client that does not await responses has its turns sent in any order, which looks like forks. A
+ * turn shows that its client is such a one if it has arrived before the one that it continues was
+ * sent. The session's later turns inherit that. */
+static bool overlaps(const struct search *search)
+{
+    return search->has_waited || search->earlier.branch == GV_TURN_UNORDERED ||
+           search->latest.branch == GV_TURN_UNORDERED;
+}
+
 /* Returns whether the request belongs to the session of the earlier turn, and then sets `*branch`.
  * `number` is the one that it would have there. */
 static bool choose_branch(const struct search *search, uint32_t number, uint8_t *branch)
 {
     const struct gv_turn *earlier = &search->earlier;
     if (search->link == GV_LINK_REPEATS) {
-        int32_t since = (int32_t)number - 1 - parent_of(earlier);
-        *branch =
-            (uint8_t)((uint32_t)since < GV_TURN_BRANCHES ? (uint32_t)since : GV_TURN_BRANCHES - 1);
+        uint32_t since = (uint32_t)((int32_t)number - 1 - parent_of(earlier));
+        *branch = (uint8_t)(since < GV_TURN_UNORDERED ? since : earlier->branch);
         return true;
     }
-    if (search->latest.number == 0) {
+    bool is_shared = is_shared_prefix(search) && !search->has_waited;
+    if (is_shared || (search->latest.number > 0 && has_other_name(search))) {
+        return false;
+    }
+    if (overlaps(search)) {
+        *branch = GV_TURN_UNORDERED;
         return true;
     }
-    if (has_other_name(search) || is_shared_prefix(search) || search->fate == GV_FATE_OUTRUN) {
+    if (search->fate == GV_FATE_OUTRUN) {
         return false;
     }
     if (is_left_behind(search)) {
@@ -349,8 +363,8 @@ static bool choose_branch(const struct search *search, uint32_t number, uint8_t 
         return false;
     }
     uint32_t since = number - 1 - earlier->number;
-    *branch = (uint8_t)(since < GV_TURN_BRANCHES ? since : 0);
-    return since < GV_TURN_BRANCHES;
+    *branch = (uint8_t)(since < GV_TURN_UNORDERED ? since : 0);
+    return since < GV_TURN_UNORDERED;
 }
 
 static void continue_session(const struct search *search, struct gv_session *session)
@@ -431,6 +445,7 @@ void gv_sessions_catch_up(struct gv_turn_table *sessions, struct gv_plan *plan)
     struct search search = {.sessions = sessions,
                             .query = &query,
                             .leg = leg,
+                            .has_waited = true,
                             .position = gv_turn_position(&leg->outline, query.sender.tenant)};
     bool is_raw = leg->outline.position == 0 && leg->outline.history_bytes == 0;
     if (plan->session.turns == 0 &&

@@ -14,9 +14,11 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/routing/sessions/sessions.h"
 
+#define GV_TURN_BRANCHES 16u /* the values of gv_turn.branch */
+/* The highest of those values says that the session's turns overlap, and so have no order. */
 /* Limit of routing: Turns after one history that count for its session while none of them has been
  * continued. Beyond: Each further one has a session of its own at once. */
-#define GV_TURN_BRANCHES 16u
+#define GV_TURN_UNORDERED 15u
 
 /* The mesh protocol depends on these values. */
 enum gv_turn_flag {

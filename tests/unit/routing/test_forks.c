@@ -263,10 +263,10 @@ static void side_questions_and_retries_leave_a_session_its_id(void)
 static void session_counts_only_so_many_turns_after_one_history(void)
 {
     open_world(1, false, 2);
-    for (uint32_t i = 0; i <= GV_TURN_BRANCHES; i++) {
+    for (uint32_t i = 0; i <= GV_TURN_UNORDERED; i++) {
         take_turn(&world.forks[i]);
         CU_ASSERT_EQUAL((world.forks[i].session.id == world.parent.session.id),
-                        (i < GV_TURN_BRANCHES));
+                        (i < GV_TURN_UNORDERED));
     }
     close_world();
 }

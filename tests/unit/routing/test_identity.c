@@ -113,6 +113,30 @@ static void waiting_prompt_finds_the_earlier_turn_of_its_own_tenant(void)
     }
 }
 
+/* All have arrived before the first was sent. */
+static void overlapping_turns_keep_their_session_in_any_order(void)
+{
+    for (uint32_t seed = 1; seed < 100; seed++) {
+        struct gv_prng prng;
+        uint32_t order[12] = {0};
+        gv_prng_init(&prng, seed);
+        for (uint32_t i = 0; i < 12; i++) {
+            uint32_t at = (uint32_t)gv_prng_below(&prng, i + 1);
+            order[i] = order[at];
+            order[at] = i;
+        }
+        open_world(MIB);
+        world.has_waited = true;
+        world.last = seed;
+        uint32_t id = send(0, seed, 20 * BLOCK_BYTES).id;
+        CU_ASSERT_EQUAL(send(0, seed, 23 * BLOCK_BYTES).id, id);
+        for (uint32_t i = 0; i < 12; i++) {
+            CU_ASSERT_EQUAL(send(0, seed, (26 + 3 * order[i]) * BLOCK_BYTES).id, id);
+        }
+        close_world();
+    }
+}
+
 static void session_knows_its_worker_and_the_turns_there(void)
 {
     open_world(MIB);
@@ -408,6 +432,7 @@ static void prompt_that_is_edited_far_from_its_end_keeps_its_session(void)
 
 GV_SUITE("routing/identity", GV_CASE(next_turn_adds_the_least_growth_to_a_prompt_of_any_length),
          GV_CASE(waiting_prompt_finds_the_earlier_turn_of_its_own_tenant),
+         GV_CASE(overlapping_turns_keep_their_session_in_any_order),
          GV_CASE(session_knows_its_worker_and_the_turns_there),
          GV_CASE(prefix_that_was_sent_alone_is_continued_once),
          GV_CASE(rollouts_of_one_prompt_are_told_apart_by_their_keys),
