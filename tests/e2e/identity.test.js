@@ -237,6 +237,42 @@ test('sessions outlast an upgrade from 0.5.0 and a restart, and keep their engin
   growing.forEach((_, i) => assert.equal(results[i][7].worker, results[i][6].worker));
 });
 
+// Each session has a side question at each turn, so its notes and records tell of branches.
+const withSideQuestions = (seeds) => ({
+  makers: seeds.map((seed) => withHeaders(agent(CHAT, 'none', seed), { 'x-session-id': seed })),
+  sideOf: (seed, turn) => {
+    const [path, body] = agent(CHAT, 'none', seed)(turn);
+    return [path, { ...body, messages: [...body.messages, ...chatOf('', 'Done.', 'What next?').messages.slice(1)] }, { 'x-session-id': seed }];
+  },
+});
+
+test('sessions with side questions keep their ids through a rollback to 0.7.0 and an upgrade', needsReleases('0.7.0'), async (t) => {
+  const { nodes, all, ask } = await start(t, { count: 1 });
+  const flags = [...all, '--state-dir', makeFolder(), '--drain-settle-secs', '0'];
+  const seeds = ['one', 'two'];
+  const { makers, sideOf } = withSideQuestions(seeds);
+  const results = makers.map(() => []);
+  for (const version of [{}, { programs: releaseOf('0.7.0') }, {}]) {
+    await stop(nodes[0]);
+    nodes[0] = await startNode(t, version, ...flags);
+    await awaitWorkers(nodes[0], 3);
+    for (const [i, make] of makers.entries()) {
+      const turn = results[i].length;
+      results[i].push(await ask(0, ...make(turn)), await ask(0, ...make(turn + 1)));
+      await ask(0, ...sideOf(seeds[i], turn + 1));
+      results[i].push(await ask(0, ...make(turn + 2)));
+    }
+  }
+  expectOwnIds(results);
+});
+
+test('sessions keep their ids across turns at a node of 0.7.0', needsReleases('0.7.0'), async (t) => {
+  const { nodes, all, join, play } = await start(t, { count: 1 });
+  await join(await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', nodes[0]), ...all));
+  expectSessions(await play([...['none', 'timeFirst', 'slidingWindow', 'summaryAndLastSteps'].map((habit) => agent(CHAT, habit)),
+    (turn) => [RAW[1][0], RAW[1][1](prose('old', 500 + 99 * turn))]]));
+});
+
 test('under a policy without tries, a node knows the sessions that it serves', async (t) => {
   const { play } = await start(t, { count: 1, flags: ['--policy', 'round_robin'] });
   expectSessions(await play(Object.keys(BODIES).map((path) => agent(path, 'none')), 4));
