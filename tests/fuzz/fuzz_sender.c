@@ -9,7 +9,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct gv_tenant_terms terms = {"acme", 2, GV_PRIORITY_BULK, 500, 700, ""};
+    static struct gv_tenant_terms terms = {"acme", 2, GV_PRIORITY_COUNT, GV_PRIORITY_BULK, 500,
+                                           700,    ""};
     static const struct gv_config config = {.max_wait_ms = 90000,
                                             .ttft_target_ms = 8000,
                                             .trust_tenant_header = 1,
