@@ -230,6 +230,8 @@ static void measurements_travel_even_if_the_load_seems_the_same(void)
 {
     struct gv_load_served served = {.load = 3,
                                     .missing_bytes = 40000,
+                                    .prompt_bytes = 40000,
+                                    .kv_bytes = 200000,
                                     .is_stream = true,
                                     .first_us = 500000,
                                     .total_us = 3000000,
@@ -256,6 +258,10 @@ static void measurements_travel_even_if_the_load_seems_the_same(void)
     CU_ASSERT_EQUAL(heard->cache_fill.tokens, own.cache_fill.tokens);
     for (size_t i = 0; i < sizeof own.service.of / sizeof own.service.of[0]; i++) {
         CU_ASSERT_EQUAL(heard->service.of[i], own.service.of[i]);
+    }
+    for (size_t i = 0; i < GV_CONTEXT_SUM_COUNT; i++) {
+        GV_ASSERT_THAT(own.contexts.of[i], >, 0);
+        CU_ASSERT_EQUAL(heard->contexts.of[i], own.contexts.of[i]);
     }
     for (size_t tier = 0; tier < GV_TIER_COUNT; tier++) {
         CU_ASSERT_EQUAL(heard->tiers[tier].loaded_bytes, own.tiers[tier].loaded_bytes);

@@ -82,48 +82,50 @@ static double computed_ahead(const struct gv_load_served *served)
     return done + fmin((double)served->overtaken_bytes, unseen_max);
 }
 
-/* How much longer than at the peak speed a byte took in a sample, for each byte of its context. */
-static double slowdown_of(const struct cell *cell, double speed, double context)
+/* May the request have waited in the engine: for other prompts, a slot or memory? Misses that no
+ * node has expected show only in the engine's own queue, or in a backlog that never ends. */
+static bool may_have_waited(struct gv_load_table *table, uint32_t worker,
+                            const struct gv_load_served *served)
 {
-    return (fmax(cell->peak_prefill, cell->mean_prefill) / speed - 1) / context;
+    struct gv_load_report report = {.waiting = 0};
+    (void)gv_load_heard(table, worker, &report);
+    uint64_t memory_bytes = gv_load_belief(table, worker).memory_bytes;
+    /* A response in one piece was also delayed by the prompts that came during its decoding. */
+    struct gv_load now = gv_load_get(table, worker);
+    uint64_t other_bytes = served->overtaken_bytes + served->dequeued_bytes +
+                           (served->is_stream ? 0 : now.own_bytes + now.remote_bytes);
+    return 4 * other_bytes > served->missing_bytes || report.waiting > 0 ||
+           4000 * served->backlog_ms > served->first_us ||
+           served->load >= gv_batch_limit_of(table, worker).requests ||
+           (memory_bytes > 0 && served->kv_bytes + served->prompt_bytes > memory_bytes);
 }
 
-/* Keep a sample of `speed` if it has the least slowdown in its class. It must have found next to no
- * queue. A few bytes behind a long history do not count, since most of their time goes into
- * tokenizing the history. */
+/* Keep a sample of `speed` if it is the fastest in its class. A few bytes behind a long history do
+ * not count, since most of their time goes into tokenizing the history. */
 static void record_long_prefill(struct cell *cell, const struct gv_load_served *served,
                                 double speed)
 {
     double own = (double)served->missing_bytes;
     double context = (double)served->prompt_bytes - own / 2;
-    if (speed <= 0 || context < GV_CONTEXT_UNIT_BYTES || 4 * (double)served->queued_bytes > own ||
-        8 * own < context) {
+    if (speed <= 0 || context < GV_CONTEXT_UNIT_BYTES || 8 * own < context) {
         return;
     }
     uint32_t class = (uint32_t)fmin(log2(context / GV_CONTEXT_UNIT_BYTES), CONTEXT_CLASSES - 1);
     double known = cell->long_speeds[class] * gv_decay_by_count(GV_HALF_LIFE_ANSWERS);
-    cell->long_speeds[class] = known; /* so that an engine which has become slower is followed */
-    if (known <= 0 ||
-        slowdown_of(cell, speed, context) < slowdown_of(cell, known, cell->long_contexts[class])) {
-        cell->long_contexts[class] = context;
-        cell->long_speeds[class] = speed;
-    }
+    cell->long_contexts[class] = speed > known ? context : cell->long_contexts[class];
+    cell->long_speeds[class] = fmax(speed, known);
 }
 
-/* Put the sample with the least slowdown into `sums`. Only the three longest classes count, because
- * the fixed times of a request hide the slowdown in shorter ones. One class would not do, because
- * its only sample may have waited. */
-static void publish_long_prefill(const struct cell *cell, struct gv_context_sums *sums)
+/* At twice the context, a byte takes less than twice as long. So a sample whose speed x context is
+ * below that of a shorter one must have waited, and is left out. */
+static void publish_long_prefills(const struct cell *cell, struct gv_context_sums *sums)
 {
-    double least = INFINITY;
-    for (uint32_t i = CONTEXT_CLASSES, left = 3; i-- > 0 && left > 0; left -= isfinite(least)) {
+    double largest = 0;
+    for (uint32_t i = 0; i < CONTEXT_CLASSES; i++) {
         double speed = cell->long_speeds[i], context = cell->long_contexts[i];
-        if (speed > 0 && context > 0 && slowdown_of(cell, speed, context) < least) {
-            least = slowdown_of(cell, speed, context);
-            double bytes = speed * PUBLISHED_PREFILL_MS;
-            sums->of[GV_CONTEXT_LONG_BYTES] = (uint64_t)bytes;
-            sums->of[GV_CONTEXT_LONG_CONTEXT] = (uint64_t)(bytes * context / GV_CONTEXT_UNIT_BYTES);
-            sums->of[GV_CONTEXT_LONG_US] = PUBLISHED_PREFILL_MS * UINT64_C(1000);
+        if (speed * context > largest) {
+            largest = speed * context;
+            gv_context_note_prefill(sums, context, speed);
         }
     }
 }
@@ -141,14 +143,14 @@ static void publish_long_prefill(const struct cell *cell, struct gv_context_sums
  * Only a request that found no queue lets the maximum decay. Any other may have waited for memory
  * or a slot, so the node adopts the cluster's estimate if that is higher.
  */
-static void record_prefill(struct cell *cell, const struct gv_load_served *served)
+static void record_prefill(struct cell *cell, const struct gv_load_served *served, bool has_waited)
 {
     double own = (double)served->missing_bytes;
     double ahead = fmin(computed_ahead(served), own * served->load);
     double us = (double)(served->is_stream ? served->first_us : served->total_us);
     double iterations = served->is_stream ? 1 : (double)served->tokens;
     double sample = is_mostly_prefill(own, iterations) ? own * 1000 / us : 0;
-    record_long_prefill(cell, served, fmin(sample, GV_PREFILL_MOST));
+    record_long_prefill(cell, served, has_waited ? 0 : fmin(sample, GV_PREFILL_MOST));
     bool is_lone = served->is_stream && served->queued_bytes == 0;
     cell->prefill_count += sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1;
     if (cell->prefill_count < GV_ENOUGH_ANSWERS &&
@@ -168,18 +170,18 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
  * iteration and what the rest of the prompt should have taken. That rest must be the smaller part.
  */
 static void record_loading(struct cell *cell, const struct gv_load_served *served,
-                           struct gv_load_belief belief)
+                           struct gv_load_belief estimate)
 {
     enum gv_tier tier = served->tier_bytes[GV_TIER_DISK] > 0 ? GV_TIER_DISK : GV_TIER_HOST;
     uint64_t bytes = served->tier_bytes[tier];
     double rest_bytes = (double)served->missing_bytes +
-                        (double)served->tier_bytes[tier - 1] * belief.tier_costs[tier - 1];
+                        (double)served->tier_bytes[tier - 1] * estimate.tier_costs[tier - 1];
     if (served->queued_bytes > 0 || rest_bytes > (double)bytes ||
         !is_mostly_prefill((double)bytes, 1)) {
         return;
     }
-    double rest_ms =
-        gv_service_prefill_ms(&belief.service, rest_bytes, (double)bytes) + belief.service.token_ms;
+    double rest_ms = gv_service_prefill_ms(&estimate.service, rest_bytes, (double)bytes) +
+                     estimate.service.token_ms;
     double us = (double)served->first_us - rest_ms * 1000;
     cell->sums[SUM_LOADED_BYTES + tier] += bytes;
     cell->sums[SUM_LOADED_US + tier] += (uint64_t)fmax(us, 0);
@@ -227,7 +229,7 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     bool is_timed =
         !served->has_transfer && (served->is_stream ? served->first_us > 0 : served->tokens > 0);
     if (served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] == 0 && is_timed) {
-        record_prefill(cell, served);
+        record_prefill(cell, served, may_have_waited(table, worker, served));
     } else if (is_timed && served->is_stream && served->load < slots) {
         record_loading(cell, served, gv_load_belief(table, worker));
     }
@@ -302,7 +304,7 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
     for (int i = 0; i < SUM_COUNT - SUM_CONTEXT; i++) {
         prompts.contexts.of[i] = sums[SUM_CONTEXT + i];
     }
-    publish_long_prefill(cell, &prompts.contexts);
+    publish_long_prefills(cell, &prompts.contexts);
     return prompts;
 }
 

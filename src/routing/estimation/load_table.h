@@ -37,10 +37,10 @@ enum sum {
     SUM_LOADED_US = SUM_LOADED_BYTES + GV_TIER_COUNT,
     SUM_SERVICE = SUM_LOADED_US + GV_TIER_COUNT,      /* by enum gv_service_sum */
     SUM_CONTEXT = SUM_SERVICE + GV_SERVICE_SUM_COUNT, /* by enum gv_context_sum */
-    SUM_COUNT = SUM_CONTEXT + GV_CONTEXT_LONG_BYTES
+    SUM_COUNT = SUM_CONTEXT + GV_CONTEXT_PREFILL_BYTES
 };
 
-/* Long prefills are told apart by their mean context, which doubles from one class to the next. The
+/* Long prefills are classed by their mean context, which doubles from one class to the next. The
  * first class begins at GV_CONTEXT_UNIT_BYTES, and the last has no end. */
 #define CONTEXT_CLASSES 10u
 

@@ -368,6 +368,7 @@ static void note_overtaken(const struct gv_placement *placement, struct gv_reser
         uint64_t done = gv_load_dequeued_bytes(placement->load, reservation->decision.worker) -
                         reservation->dequeued_bytes;
         reservation->overtaken_bytes = ahead > done ? ahead - done : 0;
+        reservation->dequeued_bytes = done;
         reservation->has_output = true;
     }
 }

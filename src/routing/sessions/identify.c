@@ -426,6 +426,7 @@ struct gv_session gv_sessions_identify(struct gv_turn_table *sessions,
     struct gv_session session = {.id = gv_turn_first_id(own_end(&search), query->sender.name),
                                  .sender = query->sender};
     bool is_found = holds_in_table(&search, find_earlier_turn);
+    session.is_repeat = is_found && search.link == GV_LINK_REPEATS;
     if (is_found && (search.link != GV_LINK_REPEATS || search.earlier.number > 0)) {
         continue_session(&search, &session);
     } else if (is_found) {

@@ -26,8 +26,11 @@ static bool moves(struct situation given)
     for (uint32_t i = 0; i < 2; i++) {
         double slowness = given.is_slow && i == 0 ? 3 : 1;
         struct gv_load_belief belief = gv_load_belief(swapper.load, i);
-        belief.service = (struct gv_service_time){BLOCK_BYTES / BLOCK_MS / slowness, 10 * slowness,
-                                                  given.has_flat_fit ? 0.001 : slowness, 100};
+        belief.service =
+            (struct gv_service_time){.prefill_bytes_per_ms = BLOCK_BYTES / BLOCK_MS / slowness,
+                                     .token_ms = 10 * slowness,
+                                     .crowd_ms = given.has_flat_fit ? 0.001 : slowness,
+                                     .answer_tokens = 100};
         gv_load_believe(swapper.load, i, belief);
         give(i, 11 + i, given.blocks[i]);
         gv_load_set_remote(swapper.load, i, given.load[i],

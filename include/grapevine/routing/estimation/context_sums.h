@@ -12,7 +12,7 @@
 
 /* X(NAME, field of the message ContextSums). Stored measurements depend on this order. The BATCH
  * sums are over the tokens of responses, with the requests and the contexts of their batch. The
- * LONG ones describe a single prefill at a long context, and not a history of samples. */
+ * PREFILL sums are over one second of each of the best prefills, and are not stored. */
 #define GV_CONTEXT_SUM_LIST(X)                                                                     \
     X(LENGTH, length)                                                                              \
     X(LENGTH_SQUARED, length_squared)                                                              \
@@ -23,9 +23,11 @@
     X(BATCH_CONTEXT_SQUARED, context_squared)                                                      \
     X(BATCH_CONTEXT_US, context_us)                                                                \
     X(BATCH_CONTEXT_REQUESTS, context_requests)                                                    \
-    X(LONG_BYTES, long_bytes)                                                                      \
-    X(LONG_CONTEXT, long_context)                                                                  \
-    X(LONG_US, long_us)
+    X(PREFILL_BYTES, prefill_bytes)                                                                \
+    X(PREFILL_US, prefill_us)                                                                      \
+    X(PREFILL_CONTEXT, prefill_context)                                                            \
+    X(PREFILL_CONTEXT_SQUARED, prefill_context_squared)                                            \
+    X(PREFILL_CONTEXT_US, prefill_context_us)
 
 enum gv_context_sum {
 #define GV_CONTEXT_SUM_ENUM(name, field) GV_CONTEXT_##name,
@@ -45,8 +47,11 @@ void gv_context_note_prompt(struct gv_context_sums *sums, uint64_t bytes);
 void gv_context_note_response(struct gv_context_sums *sums, uint64_t tokens, uint64_t us,
                               uint32_t beside, double context_bytes);
 
+/** Add a prefill at a mean context of `context_bytes`, of `speed` bytes per ms. */
+void gv_context_note_prefill(struct gv_context_sums *sums, double context_bytes, double speed);
+
 /** Fit the terms for the context into `service`, whose prefill speed is the fastest that was seen.
- * That speed is lowered to the one of a usual prompt. */
+ * If the context slows prefill down, that speed is replaced by the one of a usual prompt. */
 void gv_context_fit(const struct gv_context_sums *sums, struct gv_service_time *service);
 
 #endif

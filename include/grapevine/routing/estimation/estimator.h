@@ -9,13 +9,15 @@
  *
  * Prefill speed. The bytes that were computed for a request, over its time to the first token, are
  * a lower bound: waiting only makes a sample slower. So a node keeps their slowly decaying maximum,
- * as BBR does for the rate of a bottleneck, and the estimate is the mean of these maxima. Loading
- * from a farther tier of the cache is measured in relation to it (cache_tiers.h).
+ * as BBR does for the rate of a bottleneck, and the estimate is the mean of these maxima. The
+ * fastest samples at each length of context then show how prefill slows down (context_sums.h).
+ * Loading from a farther tier of the cache is measured in relation to it (cache_tiers.h).
  *
- * Decode speed. The time between two tokens is a linear function of the batch size, fitted by least
- * squares (service_time.h). A worker gets its own speed only if it clearly differs from its
- * model's. A slow worker may get no request that would show its recovery, so its samples expire.
- * A recent slowdown shows sooner in its spans (speed.h). For its batch limit, see batch_limit.h.
+ * Decode speed. The time between two tokens is a linear function of the batch size and its
+ * contexts, fitted by least squares (service_time.h). A worker gets its own speed only if it
+ * clearly differs from its model's. A slow worker may get no request that would show its recovery,
+ * so its samples expire. A recent slowdown shows sooner in its spans (speed.h). For its batch
+ * limit, see batch_limit.h.
  *
  * Size of the cache. Engines evict the least recently used blocks, and the tries know the stack
  * distance of a prompt: the blocks that the worker was given since. So one number says what an

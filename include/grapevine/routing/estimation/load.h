@@ -118,13 +118,15 @@ struct gv_load_served {
     uint32_t load;            /* requests at the worker when this one was sent */
     uint64_t queued_bytes;    /* uncached prompt bytes that were queued there then */
     uint64_t overtaken_bytes; /* the part of them that was still queued at its first byte */
-    uint64_t backlog_ms;      /* gv_load_backlog_ms() when the request was sent */
-    uint64_t missing_bytes;   /* uncached bytes of its own prompt */
-    uint64_t prompt_bytes;    /* all its bytes */
-    uint64_t kv_bytes;        /* KV memory that other requests held when it was sent */
-    bool is_stream;           /* false: the response arrived in one piece */
-    uint64_t first_us;        /* time from sending the request to the first byte of the response */
-    uint64_t total_us;        /* time to the last byte */
+    uint64_t
+        dequeued_bytes;  /* of all other prompts that had output between its sending and its own */
+    uint64_t backlog_ms; /* gv_load_backlog_ms() when the request was sent */
+    uint64_t missing_bytes; /* uncached bytes of its own prompt */
+    uint64_t prompt_bytes;  /* all its bytes */
+    uint64_t kv_bytes;      /* KV memory that other requests held when it was sent */
+    bool is_stream;         /* false: the response arrived in one piece */
+    uint64_t first_us;      /* time from sending the request to the first byte of the response */
+    uint64_t total_us;      /* time to the last byte */
     uint64_t tokens; /* tokens in the response; 0: unknown, or the client was slow to read it */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* cached bytes of its prompt, by where they were */
     bool has_transfer;                  /* its TTFT includes a load from another worker's cache */

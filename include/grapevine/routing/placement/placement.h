@@ -130,7 +130,8 @@ struct gv_reservation {
     uint64_t kv_bytes;        /* its part of gv_load.own_kv_bytes, from record to finish */
     uint64_t beside_kv_bytes; /* KV memory of the worker's other requests at the pick */
     uint64_t backlog_ms;      /* gv_load_backlog_ms() at the pick */
-    uint64_t dequeued_bytes;  /* gv_load_dequeued_bytes() at the pick */
+    uint64_t dequeued_bytes;  /* gv_load_dequeued_bytes() at the pick; with `has_output`, its rise
+                                 since */
     uint64_t overtaken_bytes; /* of decision.queued_bytes, those left at the first output */
     uint64_t wall_ms;         /* the time of the pick */
     uint32_t sent_stamp;      /* the stamp that gv_working_set_exclude() got for `kv_bytes` */

@@ -47,6 +47,7 @@ struct gv_session {
     bool has_overflowed; /* gv_plan_leg.is_overflow of its leg */
     /* This turn: */
     bool is_begun; /* it has earlier turns, or its task has (sessions.h); otherwise it is a start */
+    bool is_repeat;    /* its prompt was sent before, also if that try was given up */
     bool is_compacted; /* it or an earlier one has replaced the history */
     bool is_in_step;   /* other nodes can derive its name and position from the latest turn */
     /* A bit for each provider's model that has rejected this history; see gv_planned_model. */
