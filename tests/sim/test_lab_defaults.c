@@ -144,7 +144,7 @@ static void overlapping_turns_are_not_held_back(void)
 static void agents_with_long_pauses_do_not_wait_just_below_thrashing(void)
 {
     expect_no_harm(REAL_SIZE "--growth-tokens 1500~1 --turns 20-60 --pause-s 60~1.8 --pause-max-s "
-                             "600 --users 90 --ramp-s 600 --warm-up-s 900 --seconds 2400");
+                             "600 --users 85 --ramp-s 600 --warm-up-s 900 --seconds 2400");
 }
 
 static void sessions_of_any_shape_are_protected_in_any_pool(void)

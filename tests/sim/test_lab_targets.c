@@ -154,7 +154,7 @@ static void the_attainable_target_is_met_and_so_is_the_set_one_with_the_engines_
     for (size_t i = 0; i < sizeof loads / sizeof loads[0]; i++) {
         double target_s = run_off(loads[i]).p99_s / 2;
         char flags[64];
-        GV_ASSERT_THAT(run(loads[i], "--gauge " TARGET, target_s).attainment, <, 0.95);
+        GV_ASSERT_THAT(run(loads[i], "--gauge " TARGET, target_s).p99_s, >, target_s);
         GV_ASSERT_THAT(nested_number("engines_needed"), >=, nested_number("ttft"));
         (void)snprintf(flags, sizeof flags, "--engines %.0f " TARGET, ceil(nested_number("ttft")));
         GV_ASSERT_THAT(run(loads[i], flags, target_s).attainment, >=, 0.97);

@@ -67,10 +67,10 @@ GV_METRIC(worker_caching, GAUGE, "gv_worker_prefix_caching",
 GV_METRIC(worker_slowness, GAUGE, "gv_worker_slowness_ratio",
           "A worker's time per token over that of its model's workers; 1: no clear difference.",
           .labels = {"worker"}, .remark = "Above 1, the worker gets fewer requests.");
-GV_METRIC(
-    worker_prefill, GAUGE, "gv_worker_prefill_bytes_per_second",
-    "Prefill throughput of a worker's engine in prompt bytes per second, as all nodes measured it.",
-    .labels = {"worker"});
+GV_METRIC(worker_prefill, GAUGE, "gv_worker_prefill_bytes_per_second",
+          "Prefill throughput of a worker's engine in prompt bytes per second, for a prompt of the "
+          "usual length, as all nodes measured it.",
+          .labels = {"worker"});
 GV_METRIC(
     worker_assumed, GAUGE, "gv_worker_prefill_speed_assumed",
     "1: no response has shown the prefill speed of a worker's model yet, so a default is used.",

@@ -40,9 +40,9 @@ static const struct {
     [GV_PREFILL_DRAIN] =
         {"the workers that had the prompts were drained or removed",
          "this ends once each session has moved; `vinectl events` names the workers"},
-    [GV_PREFILL_SUSPENSION] =
-        {"sessions lose their cache while they are queued",
-         "add engines or KV memory; a lower --swap-share saves prefill, but lengthens queue times"},
+    [GV_PREFILL_SUSPENSION] = {"sessions lose their cache while they are queued",
+                               "add engines or KV memory; a --swap-share or a TTFT target adds "
+                               "prefill to shorten queue times"},
     [GV_PREFILL_UNEXPLAINED] = {"engines miss prompts that they should have cached",
                                 "run `vinectl doctor`; if prefix caching works, look for clients "
                                 "that bypass Grapevine, or a chat template that rewrites earlier "

@@ -86,6 +86,8 @@ static void send_notice(void *owner, const struct gv_queue_notice *from)
     queue.releases_per_hour = from->releases_per_hour;
     queue.first_lane = (Mesh__Queue__Lane)from->first_lane;
     queue.first_target_ms = from->first_target_ms;
+    queue.first_deferral = (Mesh__Queue__Deferral)from->first_deferral;
+    queue.begun_ms = from->begun_ms;
     queue.swap_share_ppm = (uint32_t)(from->pace.share * 1e6);
     queue.share_covers_all = from->pace.covers_all;
     queue.target_ms = from->outlook.target_ms;
@@ -98,6 +100,7 @@ static void send_notice(void *owner, const struct gv_queue_notice *from)
         flows[i].release_age_ms = age_of(from->flows[i].released_ms, wall_ms);
         flows[i].bytes = from->flows[i].bytes;
         flows[i].weight_permille = (uint32_t)round(from->flows[i].weight * 1000);
+        flows[i].held_bytes = from->flows[i].held_bytes;
         list[i] = &flows[i];
     }
     queue.flows = list;
@@ -135,14 +138,22 @@ static void read_queue(const Mesh__Queue *from, uint64_t wall_ms, struct gv_queu
     uint32_t lane = (uint32_t)from->first_lane;
     notice->first_lane = lane < GV_LANE_COUNT ? (enum gv_lane)lane : GV_LANE_UNKNOWN;
     notice->first_target_ms = from->first_target_ms;
+    uint32_t deferral = (uint32_t)from->first_deferral;
+    notice->first_deferral =
+        deferral < GV_DEFERRAL_COUNT ? (enum gv_first_deferral)deferral : GV_DEFERRAL_UNKNOWN;
+    notice->begun_ms = from->begun_ms;
     notice->pace = (struct gv_pace){fmin(from->swap_share_ppm / 1e6, 1), from->share_covers_all};
     notice->outlook =
         (struct gv_target_outlook){from->target_ms, from->attainable_ms, from->prefill_ms};
     for (size_t i = 0; i < from->n_flows; i++) {
         const Mesh__Queue__Flow *flow = from->flows[i];
         notice->flows[notice->flow_count++] =
-            (struct gv_notice_flow){flow->id, flow->service, time_of(flow->release_age_ms, wall_ms),
-                                    flow->bytes, flow->weight_permille / 1000.0};
+            (struct gv_notice_flow){flow->id,
+                                    flow->service,
+                                    time_of(flow->release_age_ms, wall_ms),
+                                    flow->bytes,
+                                    flow->weight_permille / 1000.0,
+                                    flow->held_bytes};
     }
 }
 

@@ -6,11 +6,11 @@
 #include "routing/admission/partition.h"
 #include <math.h>
 
-/* While queue times are short, throughput matters more than fairness. So the swap share starts at
- * SWAP_RAMP_START of its value, and rises linearly to all of it when the oldest request has waited
- * for SWAP_RAMP_MS. Clients begin to time out soon after that. */
-#define SWAP_RAMP_MS    200000.0
-#define SWAP_RAMP_START 0.6
+/* The share of the engines' time in which requests go without the memory for them, unless the
+ * operator sets one. It must not be 0, since some sessions never end. */
+#define LEAST_SHARE 0.03
+/* Bulk gets at least this share of the time for its prefill, however busy higher classes are. */
+#define SPARE_SHARE_MIN 0.1
 /* Limit of queues: The fraction of the engines' time that swaps take for a TTFT target, unless
  * --swap-share is given. Beyond: The target is given up, since prefills would only queue in the
  * engines. */
@@ -50,19 +50,17 @@ static bool is_acceptable_alternative(const struct gv_applicant *applicant, uint
                MOVE_MEMORY_FACTOR * gv_applicant_bytes(applicant, chosen);
 }
 
-/* Mark the candidates that have room in `is_open`, and return whether there are any. Under
- * contention, a member has room only at its home. Without contention the caller needs only the
- * result, so the search stops at the first candidate with room. */
+/* Mark the candidates that have room in `is_open`, and return whether there are any. If the request
+ * `must_move` to one of them, a member has room only at its home. Otherwise the caller needs only
+ * the result, so the search stops at the first candidate with room. */
 static bool mark_candidates_with_room(const struct gv_applicant *applicant, uint32_t chosen,
-                                      bool *is_open)
+                                      bool must_move, bool *is_open)
 {
     bool has_any = false;
-    for (uint32_t i = 0;
-         i < applicant->request->eligible_count && (applicant->is_contended || !has_any); i++) {
+    for (uint32_t i = 0; i < applicant->request->eligible_count && (must_move || !has_any); i++) {
         bool is_allowed = applicant->is_member ? i == applicant->home
                                                : is_acceptable_alternative(applicant, i, chosen);
-        is_open[i] = (is_allowed || !applicant->is_contended) &&
-                     gv_budgets_check(applicant, i) == GV_HOLD_NONE;
+        is_open[i] = (is_allowed || !must_move) && gv_budgets_check(applicant, i) == GV_HOLD_NONE;
         has_any = has_any || is_open[i];
     }
     return has_any;
@@ -114,31 +112,63 @@ static double workers_serving_queue(const struct gv_applicant *applicant, uint32
     return workers;
 }
 
-/* The fraction of the engines' time that swaps may take. Where the ramp applies, a --swap-share of
- * 0.3 gives 0.18 at first, 0.24 when the oldest request has waited 100 s, and 0.3 from 200 s on. A
- * TTFT target raises that to the share that it needs (pacing.h). */
-static double swap_share(const struct gv_applicant *applicant, uint32_t candidate)
+static enum gv_claim claim_of(const struct gv_applicant *applicant)
+{
+    if (!applicant->is_memory_short || applicant->is_member || gv_applicant_rotates(applicant)) {
+        return GV_CLAIM_TURN;
+    }
+    return applicant->is_begun && !applicant->is_outranked ? GV_CLAIM_BEGUN : GV_CLAIM_START;
+}
+
+/* The share of the time in which an engine runs no request of a class above bulk, and so can
+ * prefill without delaying one. All their service is taken for output, which overstates their time.
+ */
+static double spare_share(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    double busy_ms = applicant->queue->higher_tokens / GV_QUEUE_OUTPUT_WEIGHT *
+                     applicant->facts->service[candidate]->token_ms;
+    return fmax(1 - busy_ms / GV_QUEUE_PERIOD_MS / applicant->request->eligible_count,
+                SPARE_SHARE_MIN);
+}
+
+/* The fraction of the engines' time that swaps may take. A queue for slots or prefill time saves
+ * the engines no work, so it moves at the usual share. A TTFT target raises the share to the one
+ * that it needs (pacing.h). */
+static double swap_share(const struct gv_applicant *applicant)
 {
     const struct gv_policy_options *options = &applicant->policy->options;
-    const struct gv_queue_status *queue = applicant->queue;
-    double share = options->swap_share;
-    /* A queue for prefill time alone saves the engines no work, so it gets no ramp. */
-    if (applicant->is_contended || queue->yields_slots) {
-        double ramp = fmin((double)queue->longest_wait_ms / SWAP_RAMP_MS, 1);
-        share *= SWAP_RAMP_START + (1 - SWAP_RAMP_START) * ramp;
-    }
-    /* The ranks of an engine may step together, so that a prefill at one stalls all. If each rank
-     * swapped with the whole automatic share, the engine would do nothing else. */
-    if (applicant->is_contended && !options->is_share_fixed) {
-        uint32_t worker = applicant->facts->index[candidate];
-        share /= fmax(gv_load_belief(applicant->swapper.load, worker).engine_ranks, 1);
-    }
-    /* If all waiting requests have targets that need less, the share may fall, but only to half. A
-     * tiny share would make each swap cost minutes, so the queue would build up minutes of credit
-     * or debt. When the share rose again, that credit would release the whole queue at once, or
-     * that debt would stop all swaps. */
-    bool may_lower_share = queue->pace.covers_all && queue->pace.share > 0 && !queue->is_urgent;
-    return fmax(may_lower_share ? share / 2 : share, queue->pace.share);
+    bool is_least = applicant->is_memory_short && !applicant->is_member && !options->is_share_fixed;
+    return fmax(is_least ? LEAST_SHARE : options->swap_share, applicant->queue->pace.share);
+}
+
+/* The prefill time for which a request counts in its queue. A suspended history counts even while
+ * it is still cached, because letting it in evicts another one. A session grows, so a small start
+ * counts as a usual one, unless sessions take turns quickly. */
+static double swap_ms(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    bool stays = applicant->is_memory_short && !applicant->is_begun &&
+                 !applicant->policy->options.is_share_fixed && applicant->queue->pace.share == 0;
+    double usual_ms = applicant->facts->service[candidate]->usual_bytes /
+                      gv_applicant_speed(applicant, candidate);
+    return applicant->is_member
+               ? 0
+               : fmax(gv_applicant_prefill_ms(applicant, candidate), stays ? usual_ms : 0);
+}
+
+/* The credit that the head of the queue needs to go in a `share` of the engines' time. The queue
+ * earns 1 ms of credit in each ms, so this is also the interval between two swaps:
+ *
+ *      cost in ms = engine time of the request in ms / (share x workers)
+ *
+ * A prefill of 2,000 ms at a share of 0.25 of 2 workers costs 4,000 ms.
+ *
+ * The engine time is the longer of the prefill and, if the request waits for slots here, the share
+ * of a batch. */
+static uint32_t cost_ms(const struct gv_applicant *applicant, uint32_t candidate, double share)
+{
+    double ms = fmax(applicant->queue->yields_slots ? batch_share_ms(applicant, candidate) : 0,
+                     swap_ms(applicant, candidate));
+    return (uint32_t)fmin(ms / share / workers_serving_queue(applicant, candidate) + 1, UINT32_MAX);
 }
 
 /* What it would take to serve the request. Its lead is the time from its release to its first
@@ -149,39 +179,24 @@ static struct gv_quote quote_of(const struct gv_applicant *applicant, uint32_t c
 {
     const struct gv_policy_options *options = &applicant->policy->options;
     double speed = gv_applicant_speed(applicant, candidate);
-    /* The queue adds up bytes, so these are as many of a usual prompt as would take that long. */
     double bytes = applicant->is_member ? 0 : gv_applicant_prefill_ms(applicant, candidate) * speed;
     double slots_lacking =
         (double)applicant->facts->load[candidate] + 1 - applicant->facts->slots[candidate];
     double lead_ms = (bytes + (double)applicant->facts->queued_bytes[candidate]) / speed +
                      fmax(slots_lacking, 0) * batch_share_ms(applicant, candidate);
     return (struct gv_quote){
-        .bytes = (uint32_t)fmin(bytes + 1, UINT32_MAX),
+        .bytes = (uint32_t)fmin(swap_ms(applicant, candidate) * speed + 1, UINT32_MAX),
         .lead_ms = (uint32_t)fmin(lead_ms, GV_TTFT_TARGET_MAX_MS),
         .prefill_ms = (uint32_t)fmin(bytes / speed, GV_TTFT_TARGET_MAX_MS),
+        .memory_bytes = (uint32_t)fmin(gv_applicant_bytes(applicant, candidate), UINT32_MAX),
+        .cost_ms = cost_ms(applicant, candidate, swap_share(applicant)),
+        .claim = claim_of(applicant),
+        .fleet_bytes = GV_FILLED_SHARE * (double)applicant->home_set.limit *
+                       applicant->swapper.block_bytes * applicant->request->eligible_count,
         .bytes_per_ms = speed * workers_serving_queue(applicant, candidate),
         .target_share = options->is_share_fixed ? options->swap_share : TARGET_SHARE_MAX,
-        .asked_share = options->swap_share,
-        .is_rotating = applicant->is_contended || applicant->queue->first_reason == GV_HOLD_MEMORY};
-}
-
-/* The credit that the head of the queue needs to be swapped in. The queue earns 1 ms of credit in
- * each ms, so this is also the interval between two swaps:
- *
- *      cost in ms = engine time of the request in ms / (swap share x workers)
- *
- * A prefill of 2,000 ms at a share of 0.24 of 2 workers costs 4,167 ms.
- *
- * The engine time is the longer of the prefill, unless the session is a member, and the share of a
- * batch, if the request waits for slots here. A suspended history counts as prefill even while it
- * is still cached, because letting it in evicts another one. */
-static uint32_t swap_cost_ms(const struct gv_applicant *applicant, uint32_t candidate)
-{
-    double prefill_ms = gv_applicant_prefill_ms(applicant, candidate);
-    double ms = fmax(applicant->queue->yields_slots ? batch_share_ms(applicant, candidate) : 0,
-                     applicant->is_member ? 0 : prefill_ms);
-    double share = swap_share(applicant, candidate) * workers_serving_queue(applicant, candidate);
-    return (uint32_t)fmin(ms / share + 1, UINT32_MAX);
+        .asked_share = options->is_share_fixed ? options->swap_share : LEAST_SHARE,
+        .is_rotating = applicant->is_memory_short};
 }
 
 /* Find out whether the mesh is split, whether the workers thrash, and whether the session is a
@@ -194,6 +209,13 @@ static void classify(struct gv_applicant *applicant, uint32_t chosen)
          * move to the others rather than wait. */
         applicant->is_contended |= applicant->policy->row->uses_trie &&
                                    gv_applicant_mean_exceeds(applicant, gv_contention_of, 1);
+        /* Bulk does not wait for misses, since they would be those of the higher classes. */
+        applicant->is_outranked = applicant->queue->is_outranked &&
+                                  applicant->policy->row->uses_trie &&
+                                  applicant->request->pool != GV_POOL_DECODE;
+        applicant->is_contended |= applicant->is_outranked;
+        applicant->is_memory_short =
+            applicant->is_contended || applicant->queue->first_reason == GV_HOLD_MEMORY;
         gv_applicant_find_session(applicant, chosen, sides);
     }
     /* A decode worker receives the KV cache. It can thrash only by the turns that skip prefill, and
@@ -211,10 +233,11 @@ enum outcome {
 };
 
 /* Steps 1 to 5 of docs/internals/scheduler.md. */
-static enum outcome check_budgets(const struct gv_applicant *applicant, uint32_t chosen,
-                                  bool *is_open, struct gv_hold *hold)
+static enum outcome check_budgets(struct gv_applicant *applicant, uint32_t chosen, bool *is_open,
+                                  struct gv_hold *hold)
 {
     enum gv_hold_reason reason = gv_budgets_check(applicant, chosen);
+    applicant->is_memory_short |= reason == GV_HOLD_MEMORY;
     if (reason == GV_HOLD_NONE ||
         (!needs_queue_despite_overlap(applicant) && clients_overlap_turns(applicant))) {
         return GOES_TO_CHOSEN;
@@ -226,16 +249,43 @@ static enum outcome check_budgets(const struct gv_applicant *applicant, uint32_t
             hold->passing_blocks = (uint32_t)ceil(bytes / applicant->swapper.block_bytes);
             return GOES_TO_CHOSEN;
         }
-        /* Under contention, the request must go to a worker with room. Otherwise room at any worker
-         * shows that the fleet is not overloaded, and the request goes to the chosen one: the score
-         * has already weighed the backlog there against its cache hits. */
+        /* Where memory lacks, the request must go to a worker with room. Otherwise room at any
+         * worker shows that the fleet is not overloaded, and the request goes to the chosen one:
+         * the score has already weighed the backlog there against its cache hits. */
+        bool must_move = applicant->is_contended || reason == GV_HOLD_MEMORY;
         if (may_use_other_workers(applicant) &&
-            mark_candidates_with_room(applicant, chosen, is_open)) {
-            return applicant->is_contended ? GOES_TO_OPEN : GOES_TO_CHOSEN;
+            mark_candidates_with_room(applicant, chosen, must_move, is_open)) {
+            return must_move ? GOES_TO_OPEN : GOES_TO_CHOSEN;
         }
     }
     hold->reason = reason;
     return WAITS;
+}
+
+/* What the request adds to the memory of its flow; see gv_flows_spare_bytes(). */
+static uint32_t held_bytes(const struct gv_applicant *applicant, uint32_t chosen, uint32_t cycle_s)
+{
+    double periods = fmin(cycle_s, applicant->home_set.horizon_s) * 1000 / GV_QUEUE_PERIOD_MS;
+    return (uint32_t)fmin(
+        gv_applicant_bytes(applicant, chosen) * (applicant->is_member ? periods : 1), UINT32_MAX);
+}
+
+/* Step 6. The head of the queue is swapped in if the credit covers its cost. It pays that also if
+ * it has found room; see spend_credit() in fair_queue.c. The credit is there for the starts, so a
+ * begun session neither uses it nor pays. */
+static void spend_credit(const struct gv_applicant *applicant, uint32_t chosen,
+                         struct gv_hold *hold)
+{
+    const struct gv_queue_status *queue = applicant->queue;
+    bool is_begun = claim_of(applicant) == GV_CLAIM_BEGUN;
+    hold->cost_ms = is_begun ? 0 : cost_ms(applicant, chosen, swap_share(applicant));
+    hold->is_forced =
+        hold->reason != GV_HOLD_NONE && queue->credit_ms >= (is_begun ? UINT64_MAX : hold->cost_ms);
+    if (hold->reason == GV_HOLD_NONE && queue->higher_tokens > 0 && !applicant->is_member) {
+        hold->cost_ms = cost_ms(applicant, chosen, spare_share(applicant, chosen));
+        hold->reason = queue->credit_ms >= hold->cost_ms ? GV_HOLD_NONE : GV_HOLD_PREFILL;
+    }
+    hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
 }
 
 bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_request *request,
@@ -256,6 +306,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     if (queue.position == GV_POSITION_EXEMPT) {
         return false;
     }
+    hold->held_bytes = held_bytes(&applicant, chosen, hold->cycle_s);
     if (applicant.is_partitioned) {
         chosen = gv_partition_pin(&applicant, is_open);
     }
@@ -265,23 +316,21 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     queue.yields_slots |= queue.has_slot_queue && !queue.is_urgent &&
                           !(applicant.is_contended && applicant.is_member);
     bool must_move = check_budgets(&applicant, chosen, is_open, hold) == GOES_TO_OPEN;
-    /* The head of the queue is swapped in if the credit covers its cost. It pays that cost also if
-     * it has found room; see spend_credit() in fair_queue.c. */
+    bool waits_for_slot = hold->reason == GV_HOLD_SLOTS;
     if (queue.position == GV_POSITION_FIRST && (queue.yields_slots || !applicant.is_member)) {
-        hold->cost_ms = swap_cost_ms(&applicant, chosen);
-        hold->is_forced = hold->reason != GV_HOLD_NONE && queue.credit_ms >= hold->cost_ms;
-        /* Only a target needs even TTFTs. Otherwise the policy's choice is better, because an
-         * engine that overstates its size looks least crowded. It is also quicker for an urgent
-         * request. */
-        if (hold->is_forced && queue.pace.share > 0 && hold->reason != GV_HOLD_SLOTS &&
-            applicant.is_contended && !queue.is_urgent && may_use_other_workers(&applicant)) {
+        spend_credit(&applicant, chosen, hold);
+        /* A target, a stall and a start without room need an even load. Otherwise the policy's
+         * choice is better, because an engine that overstates its size looks least crowded. It is
+         * also quicker for an urgent request. */
+        if (hold->is_forced && (queue.pace.share > 0 || claim_of(&applicant) != GV_CLAIM_TURN) &&
+            !waits_for_slot && applicant.is_memory_short && !queue.is_urgent &&
+            may_use_other_workers(&applicant)) {
             mark_least_crowded(&applicant, chosen, is_open);
             must_move = true;
         }
-        hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
     }
     if (hold->reason != GV_HOLD_NONE) {
         hold->quote = quote_of(&applicant, chosen);
     }
-    return must_move || applicant.is_partitioned;
+    return (must_move && hold->reason == GV_HOLD_NONE) || applicant.is_partitioned;
 }

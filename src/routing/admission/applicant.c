@@ -4,6 +4,15 @@
 #include "grapevine/routing/sessions/outline.h"
 #include <math.h>
 
+/* Bulk sessions are suspended from this share of the limit on, so that they have left before the
+ * engine evicts a history of a higher class. */
+#define OUTRANKED_SHARE 0.9
+/* See needs_caution(). With caution, the limit still probes whether the cache is larger than
+ * stated, but stays below the usual probe by CAUTION_FACTOR. */
+#define LONG_SESSION_BYTES 262144.0
+#define FEW_SESSIONS       4
+#define CAUTION_FACTOR     1.2
+
 struct gv_working_set gv_applicant_working_set(const struct gv_applicant *applicant,
                                                uint32_t candidate)
 {
@@ -61,15 +70,49 @@ static double tier_limit(const struct gv_applicant *applicant, uint32_t candidat
                 saturating_blocks(applicant, candidate, device));
 }
 
+/* The prompt of a usual session there. In a burst, no long one may have ended yet, so the running
+ * ones count too. */
+static double session_bytes(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    const struct gv_policy_facts *facts = applicant->facts;
+    return fmax(facts->service[candidate]->usual_bytes,
+                (double)facts->kv_bytes[candidate] / (facts->load[candidate] + 1.0));
+}
+
+/* Would misses be too dear a way to find out that a cache of known size is full? They are for long
+ * sessions, and for the classes above bulk. */
+static bool needs_caution(const struct gv_applicant *applicant, uint32_t candidate)
+{
+    bool is_long = session_bytes(applicant, candidate) >= LONG_SESSION_BYTES &&
+                   !gv_applicant_rotates(applicant);
+    return (applicant->is_outranked || is_long) && applicant->policy->row->seeks_cache &&
+           applicant->request->pool != GV_POOL_DECODE && !applicant->is_partitioned &&
+           gv_swap_keeps_sessions(applicant->swapper.load, applicant->facts->index[candidate]);
+}
+
 double gv_applicant_limit(const struct gv_applicant *applicant, uint32_t candidate,
                           struct gv_working_set set)
 {
     uint32_t worker = applicant->facts->index[candidate];
-    bool would_thrash = applicant->is_contended &&
-                        gv_swap_backoff_until(applicant->swapper.load, worker) == 0 &&
-                        !gv_load_belief(applicant->swapper.load, worker).is_uncached;
-    return fmin(would_thrash ? (double)set.limit : (double)INFINITY,
-                tier_limit(applicant, candidate, set));
+    struct gv_load_table *load = applicant->swapper.load;
+    bool would_thrash = applicant->is_contended;
+    double limit = (double)set.limit;
+    if (needs_caution(applicant, candidate)) {
+        const struct gv_engine_cache *cache = gv_load_cache(load, worker);
+        uint64_t capacity = gv_tries_worker_capacity(applicant->swapper.tries, worker);
+        limit = fmax((double)gv_engine_cache_usable(cache, capacity, false),
+                     (double)gv_engine_cache_usable(cache, capacity, true) / CAUTION_FACTOR);
+        /* A start that was let in cannot be taken back. So it does not wait for contention, once
+         * there is a queue, or if so few sessions fit that one too many makes the engine thrash. */
+        would_thrash |=
+            !applicant->is_begun && (applicant->queue->position != GV_POSITION_ALONE ||
+                                     FEW_SESSIONS * session_bytes(applicant, candidate) >
+                                         limit * applicant->swapper.block_bytes);
+    }
+    would_thrash = would_thrash && gv_swap_backoff_until(load, worker) == 0 &&
+                   !gv_load_belief(load, worker).is_uncached;
+    limit *= applicant->is_outranked ? OUTRANKED_SHARE : 1;
+    return fmin(would_thrash ? limit : (double)INFINITY, tier_limit(applicant, candidate, set));
 }
 
 double gv_applicant_bytes(const struct gv_applicant *applicant, uint32_t candidate)
@@ -241,7 +284,7 @@ static void find_history(struct gv_applicant *applicant)
         queue->is_suspended && !history->is_counted && history->pressure_blocks > set->limit;
     history->is_protected = history->is_counted &&
                             (queue->position == GV_POSITION_BEHIND || queue->is_overflowing) &&
-                            (applicant->is_contended || queue->first_reason == GV_HOLD_MEMORY);
+                            applicant->is_memory_short;
 }
 
 /* ---- membership ---- */
@@ -275,6 +318,27 @@ static bool has_long_backlog(const struct gv_applicant *applicant)
                 GV_ENGINE_QUEUE_MS * speed + 2 * (double)applicant->request->prompt_bytes);
 }
 
+/* A history that its client has compacted or edited may belong to no known session, but it has
+ * responses. A first prompt that is sent again has its own history. */
+static bool is_begun(const struct gv_applicant *applicant)
+{
+    const struct gv_session_history *history = &applicant->history;
+    return applicant->request->session.is_begun || applicant->queue->is_begun ||
+           (history->blocks > 0 && !history->is_document) ||
+           (applicant->request->answered_bytes > 0);
+}
+
+/* A session whose prompts were short may have passed the queue. It has not been admitted for good,
+ * so it counts as a start when it outgrows them while other starts wait for memory. */
+static bool outgrows_question(const struct gv_applicant *applicant)
+{
+    const struct gv_policy_request *request = applicant->request;
+    return applicant->is_memory_short && !gv_applicant_rotates(applicant) &&
+           request->session.turns > 0 &&
+           (double)request->session.blocks * applicant->swapper.block_bytes <= GV_QUESTION_BYTES &&
+           (double)request->count * applicant->swapper.block_bytes > GV_QUESTION_BYTES;
+}
+
 void gv_applicant_find_session(struct gv_applicant *applicant, uint32_t chosen, uint32_t sides)
 {
     applicant->home = find_home(applicant, chosen);
@@ -282,15 +346,21 @@ void gv_applicant_find_session(struct gv_applicant *applicant, uint32_t chosen, 
     if (applicant->policy->row->uses_trie) {
         find_history(applicant);
     }
+    applicant->is_begun = is_begun(applicant);
     double limit =
         fmin(gv_applicant_limit(applicant, applicant->home, applicant->home_set),
              has_long_backlog(applicant) ? (double)applicant->home_set.limit : (double)INFINITY);
     /* A member's history should still be cached, and its working set is within the limit. The
      * request's new tokens are not counted; GV_FILLED_SHARE leaves room for them. */
+    applicant->is_below_share =
+        gv_applicant_bytes(applicant, applicant->home) <= applicant->queue->spare_bytes;
     applicant->is_member =
-        applicant->history.is_expected && (double)applicant->home_set.blocks <= limit / sides;
-    if (applicant->history.blocks == 0 && applicant->request->session.turns > 0 &&
-        !applicant->queue->is_suspended) {
+        applicant->history.is_expected &&
+        ((double)applicant->home_set.blocks <= limit / sides || applicant->is_below_share);
+    if (outgrows_question(applicant)) {
+        applicant->is_begun = applicant->is_member = false;
+    } else if (applicant->history.blocks == 0 && applicant->request->session.turns > 0 &&
+               !applicant->queue->is_suspended) {
         inherit_room(applicant);
     }
 }

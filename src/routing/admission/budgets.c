@@ -13,9 +13,11 @@
 /* An engine gets this many requests more than it runs at a time. So it never idles between two
  * requests, and its reports keep showing its batch limit. */
 #define SPARE_SLOTS 2u
-/* An engine without a request fills its working set further than GV_FILLED_SHARE. More sessions are
- * suspended then, but their prefill takes time that was unused, and the queue moves faster. */
-#define IDLE_FILLED_SHARE 0.95
+/* A start fills a working set less far than GV_FILLED_SHARE, because it cannot be taken back when
+ * the sessions grow. An engine without a request fills it further. More sessions are suspended
+ * then, but their prefill takes time that was unused, and the queue moves faster. */
+#define START_FILLED_SHARE 0.85
+#define IDLE_FILLED_SHARE  0.95
 
 /* A request fits if use + need <= limit. An unused budget takes a request of any size. */
 struct budget {
@@ -32,8 +34,9 @@ static double longest_short_bytes(const struct gv_applicant *applicant, uint32_t
     double at_peak = SHORT_MS * gv_applicant_speed(applicant, candidate) *
                      gv_service_peak_speed(service) / service->prefill_bytes_per_ms;
     /* This solves the equation of a prefill's time (service_time.h) for its bytes. */
-    return fmin(2 * at_peak / (1 + sqrt(1 + 2 * service->slowdown * at_peak)),
-                SHORT_SHARE * (double)limit * applicant->swapper.block_bytes);
+    double quick_bytes = 2 * at_peak / (1 + sqrt(1 + 2 * service->slowdown * at_peak));
+    return fmin(fmin(quick_bytes, SHORT_SHARE * (double)limit * applicant->swapper.block_bytes),
+                applicant->is_memory_short ? GV_QUESTION_BYTES : (double)INFINITY);
 }
 
 /* ---- batch slots, in sequences ---- */
@@ -98,17 +101,20 @@ static struct budget slot_budget(const struct gv_applicant *applicant, uint32_t 
 
 /* ---- KV memory, in blocks ---- */
 
-/* A session may enter while the working set with it stays within GV_FILLED_SHARE of the limit. At
- * the example engine that is 4,500 blocks, so a history of 500 fits into a set of up to 4,000. */
+/* A session may enter while the working set with it stays within its share of the limit. At the
+ * example engine that is 4,250 blocks for a start, so one of 500 fits into a set of up to 3,750. */
 static struct budget memory_budget(const struct gv_applicant *applicant, uint32_t candidate)
 {
-    if (!applicant->is_contended && applicant->queue->position == GV_POSITION_ALONE) {
+    if (applicant->is_below_share || applicant->facts->is_cacheless) {
         return unlimited;
     }
-    struct gv_working_set set = gv_applicant_working_set(applicant, candidate);
+    struct gv_working_set set = candidate == applicant->home
+                                    ? applicant->home_set
+                                    : gv_applicant_working_set(applicant, candidate);
     /* The requests of the other side of a partition are not known. */
     bool is_idle = applicant->facts->load[candidate] == 0 && !applicant->is_partitioned;
-    double share = is_idle ? IDLE_FILLED_SHARE : GV_FILLED_SHARE;
+    bool is_start = !applicant->is_begun && !gv_applicant_rotates(applicant);
+    double share = is_idle ? IDLE_FILLED_SHARE : is_start ? START_FILLED_SHARE : GV_FILLED_SHARE;
     return (struct budget){
         .need = gv_applicant_bytes(applicant, candidate) / applicant->swapper.block_bytes,
         .use = (double)set.blocks,
@@ -204,6 +210,6 @@ bool gv_budgets_may_pass_as_short(const struct gv_applicant *applicant, uint32_t
      * reserved for swaps: 0.7 by default. */
     double share = fmax(applicant->is_contended ? 0 : 1 - applicant->policy->options.swap_share,
                         GV_TOLERATED_SHARE);
-    return !applicant->queue->is_suspended &&
+    return !applicant->queue->is_suspended && applicant->queue->higher_tokens == 0 &&
            !gv_applicant_mean_exceeds(applicant, gv_passing_share_of, share * (1 - size * size));
 }

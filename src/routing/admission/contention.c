@@ -154,6 +154,17 @@ static double rank_running_share(const struct gv_swapper *swapper, uint32_t work
     return fmin(blocks / limit, report.usage_permille / 1000.0 / GV_FILLED_SHARE);
 }
 
+/* A cache may be larger than stated if the engine has a store, or hits have shown that. */
+static bool is_size_known(const struct gv_swapper *swapper, uint32_t worker)
+{
+    struct gv_load_belief estimate = gv_load_belief(swapper->load, worker);
+    struct gv_load_report report = {.has_store = false};
+    (void)gv_load_heard(swapper->load, worker, &report);
+    bool has_stated_tier =
+        gv_engine_cache_told(gv_load_cache(swapper->load, worker)).host_tokens > 0;
+    return estimate.is_sized && !estimate.is_unbounded && (!report.has_store || has_stated_tier);
+}
+
 void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
                           const uint64_t added[GV_TRAFFIC_COUNT], uint64_t wall_ms)
 {
@@ -162,8 +173,10 @@ void gv_contention_update(const struct gv_swapper *swapper, uint32_t worker,
     double fill_ms = limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
     double kept =
         gv_decay_by_time(state->averaged_at_ms, wall_ms, (uint64_t)(WINDOW_FILLS * fill_ms) + 1);
-    double contested =
-        is_turn_quick(swapper, worker, fill_ms) ? (double)added[GV_TRAFFIC_CONTESTED] : 0;
+    bool is_quick = is_turn_quick(swapper, worker, fill_ms);
+    double contested = is_quick ? (double)added[GV_TRAFFIC_CONTESTED] : 0;
+    state->keeps_sessions =
+        is_quick && gv_swap_has_reuse(swapper->load, worker) && is_size_known(swapper, worker);
     double level =
         gv_decay(state->contention, kept, contested / (WINDOW_FILLS * limit) / GV_TOLERATED_SHARE);
     level = fmax(level, rank_running_share(swapper, worker, limit));
@@ -188,6 +201,11 @@ double gv_contention_of(struct gv_load_table *load, uint32_t worker)
     double level =
         atomic_load_explicit(&gv_load_swap_state(load, worker)->contention, memory_order_relaxed);
     return 2 * level / (1 + level);
+}
+
+bool gv_swap_keeps_sessions(struct gv_load_table *load, uint32_t worker)
+{
+    return gv_load_swap_state(load, worker)->keeps_sessions;
 }
 
 bool gv_swap_is_size_binding(struct gv_load_table *load, uint32_t worker)

@@ -17,6 +17,7 @@
  * example engine (admission.h) takes 20 s for that, so its horizon is 10 s. */
 #define HORIZON_SHARE 0.5
 #define HORIZON_MAX_S 86400.0
+#define WIDTHS        14u /* of a slot, in powers of two, up to the one for the longest horizon */
 /* A pause is measured from the history's stamp. Renewing the stamp at the end of a response costs a
  * message to all nodes, so short responses skip it. The resulting error, the slack, is at most this
  * share of the horizon, and of the time to load the device memory from a host tier. */
@@ -120,9 +121,27 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
     return set;
 }
 
+/* Add `blocks` to the slot of 2 ^ `shift` seconds that has `stamp`. Returns false if they are to be
+ * taken out of a slot that does not exist. */
+static bool add_to_slot(struct gv_swap_state *state, uint32_t shift, uint32_t stamp, int64_t blocks)
+{
+    uint32_t middle = stamp >> shift << shift | (1U << shift) / 2;
+    _Atomic uint64_t *slot = &state->excluded[(stamp >> shift) % GV_SWAP_SLOTS];
+    uint64_t known = atomic_load_explicit(slot, memory_order_relaxed);
+    while (blocks > 0 || stamp_of(known) == middle) {
+        int64_t sum = blocks + (stamp_of(known) == middle ? (int64_t)(known & UINT32_MAX) : 0);
+        uint64_t changed = sum > 0 ? (uint64_t)middle << 32 | ((uint64_t)sum & UINT32_MAX) : 0;
+        if (atomic_compare_exchange_weak_explicit(slot, &known, changed, memory_order_relaxed,
+                                                  memory_order_relaxed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A slot spans the smallest power of two of seconds with which the ring covers the retention: 1 s
- * up to a retention of 15 s, and 4 s for 60 s. If that width changes between an exclusion and its
- * undoing, the blocks are not found again, and stay excluded for one retention at most. */
+ * up to a retention of 15 s, and 4 s for 60 s. That width may have changed since an exclusion, as
+ * while the engine's speed is learned. So its undoing tries the other widths too. */
 void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, uint32_t stamp,
                             int64_t blocks)
 {
@@ -134,15 +153,8 @@ void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, u
     while ((GV_SWAP_SLOTS - 1) << shift < span_s) {
         shift += 1;
     }
-    uint32_t middle = stamp >> shift << shift | (1U << shift) / 2;
-    _Atomic uint64_t *slot = &state->excluded[(stamp >> shift) % GV_SWAP_SLOTS];
-    uint64_t known = atomic_load_explicit(slot, memory_order_relaxed);
-    uint64_t changed = 0;
-    do {
-        int64_t sum = blocks + (stamp_of(known) == middle ? (int64_t)(known & UINT32_MAX) : 0);
-        changed = sum > 0 ? (uint64_t)middle << 32 | ((uint64_t)sum & UINT32_MAX) : 0;
-    } while ((blocks > 0 || stamp_of(known) == middle) &&
-             !atomic_compare_exchange_weak_explicit(slot, &known, changed, memory_order_relaxed,
-                                                    memory_order_relaxed));
+    for (uint32_t i = 0; i < WIDTHS && !add_to_slot(state, (shift + i) % WIDTHS, stamp, blocks);
+         i++) {
+    }
     atomic_store_explicit(&state->reviewed_at, 0, memory_order_relaxed);
 }

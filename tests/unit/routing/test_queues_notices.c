@@ -105,7 +105,7 @@ static void a_flow_of_another_node_ages_as_that_node_says(void)
     bulk.first_passed_ms = bulk.first_since_ms + 1;
     hear(1, bulk);
     CU_ASSERT(is_first(&waiter));
-    bulk.flows[0] = (struct gv_notice_flow){4 + GV_PRIORITY_DEFAULT, 0, START_MS + 7, 0, 0};
+    bulk.flows[0] = (struct gv_notice_flow){4 + GV_PRIORITY_DEFAULT, 0, START_MS + 7, 0, 0, 0};
     wall_ms += 10;
     hear(1, bulk);
     CU_ASSERT(tells_after(0));

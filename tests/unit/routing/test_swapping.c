@@ -82,7 +82,7 @@ static void the_first_goes_without_room_when_its_prefill_is_the_share_of_its_cre
     const struct gv_hold *hold = &turns[0].reservation.decision.hold;
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, SESSION, 0), queue_status, true),
                     GV_HOLD_MEMORY);
-    CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.18, 1);
+    CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.3, 1);
     for (queue_status.longest_wait_ms = 200000; queue_status.longest_wait_ms <= 400000;
          queue_status.longest_wait_ms += 200000) {
         CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_MEMORY);
@@ -360,7 +360,7 @@ static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
     set_speed(1, 1);
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, 1, 0), tenant, true), GV_HOLD_SLOTS);
     tenant.credit_ms = turns[0].reservation.decision.hold.cost_ms;
-    CU_ASSERT_DOUBLE_EQUAL(tenant.credit_ms, 10.0 / slots / 2 / 0.18, 1);
+    CU_ASSERT_DOUBLE_EQUAL(tenant.credit_ms, 10.0 / slots / 2 / 0.3, 1);
     CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 1, 0, tenant), GV_HOLD_NONE);
     close_node(&node);
 }

@@ -118,7 +118,7 @@ ROUTING: Members = {
     "capacity_source": word("told, answers, events", "What the size is known from."),
     "capacity_reason": text("Why, and whether the cache was emptied lately."),
     "prefix_caching": flag("False if the engine caches nothing."),
-    "prefill_bytes_per_s": integer("How fast the engine computes prompts."),
+    "prefill_bytes_per_s": integer("How fast the engine computes a prompt of the usual length."),
     "prefill_speed_assumed": flag("Whether that speed is a default, since no response has shown it yet."),
     "capacity_assumed": flag("Whether the size of its cache is a default: neither reported nor learnt."),
     "estimates": record(

@@ -64,6 +64,7 @@ static uint32_t look(struct routed *request)
     } else {
         gv_queues_charge(queues, key_of(request), &queued->sender,
                          missing_bytes_of(request) / BYTES_PER_TOKEN);
+        gv_queues_charge_memory(queues, key_of(request), &queued->sender, hold);
         gv_queues_release(queues, queued, hold, wall_ms);
     }
     return engine;

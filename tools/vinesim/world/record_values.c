@@ -182,7 +182,26 @@ static uint16_t hash_load(struct gv_slice packed)
     return hash_bytes(gv_slice_of(bytes, len));
 }
 
+/* The old form of a queue knows nothing of starts and of its flows' memory. */
+static uint16_t hash_queue(struct gv_slice packed)
+{
+    uint8_t bytes[GV_UNKNOWN_VALUE_MAX];
+    Mesh__Queue *queue = mesh__queue__unpack(NULL, packed.len, packed.data);
+    GV_ASSERT(queue != NULL && packed.len <= sizeof bytes);
+    queue->first_deferral = MESH__QUEUE__DEFERRAL__DEFERRAL_UNKNOWN;
+    queue->begun_ms = 0;
+    for (size_t i = 0; i < queue->n_flows; i++) {
+        queue->flows[i]->held_bytes = 0;
+    }
+    size_t len = mesh__queue__pack(queue, bytes);
+    mesh__queue__free_unpacked(queue, NULL);
+    return hash_bytes(gv_slice_of(bytes, len));
+}
+
 uint16_t record_value_hash(uint32_t number, struct gv_slice packed)
 {
-    return number == GV_KIND_LOAD && packed.len > 0 ? hash_load(packed) : hash_bytes(packed);
+    return packed.len == 0           ? 0
+           : number == GV_KIND_LOAD  ? hash_load(packed)
+           : number == GV_KIND_QUEUE ? hash_queue(packed)
+                                     : hash_bytes(packed);
 }

@@ -6,7 +6,7 @@
  * compute them again. Operating systems cure such thrashing with a medium-term scheduler that swaps
  * whole processes out (Denning, 1968). The cluster does the same with sessions (session.h):
  *
- *                 the budgets have room, or its credit covers its prefill
+ *                 the budgets have room, or it is swapped in
  *      new ---> QUEUE ----------------------------------------------> WORKING SET ---> idle for
  *                 ^                                                     |    ^         a retention
  *                 +------- it returns while the set exceeds its limit --+    |
@@ -35,17 +35,22 @@
  * Suspension (applicant.c). A session that returns to a set above its limit no longer counts, and
  * joins the queue. So the cluster chooses the victim, and the engine's LRU order follows by itself.
  *
+ * Starts (admit.c, order.h). At twice the capacity, half of all time is waiting. That wait does
+ * least harm before a task begins. So a suspended session gets the next room, or is swapped in
+ * before its client gives up, and no new one starts meanwhile. A flow below its share of the memory
+ * needs no room (flows.h), and bulk gets only what higher classes leave.
+ *
  * Rotation (admit.c, fair_queue.c). Sessions that never end never leave room. So the queue earns
- * credit as time passes, and its first request goes without room when its prefill is a certain
- * share (--swap-share) of the engines' time since the last one went. With this share an operator
- * trades throughput against waiting time:
+ * credit as time passes, and its first request goes without room when its prefill is a small share
+ * of the engines' time since the last one went. An operator who sets this share (--swap-share)
+ * makes all sessions take turns, and trades throughput against waiting time:
  *
  *      wait = prefill time of all sessions in the queue / (share x workers)
  *
  * So 30 sessions of 2 s each wait 100 s for two workers at a share of 0.3.
  *
  * Targets (pacing.c). Given a TTFT target, the queue solves that equation for the share. Where no
- * allowed share would do, the usual one applies.
+ * allowed share would do, the small one applies.
  *
  * Order (queues.h). All nodes serve one queue for each key, by class, tenant, deadline and arrival.
  * partition.h says what they do when they cannot reach each other.
@@ -125,6 +130,7 @@ struct gv_swap_state {
     _Atomic double overlap;       /* the share of recent requests that overlapped an earlier turn */
     _Atomic uint64_t own_traffic[GV_TRAFFIC_COUNT];
     _Atomic bool lacks_reuse;     /* see gv_swap_has_reuse() */
+    _Atomic bool keeps_sessions;  /* see gv_swap_keeps_sessions() */
     _Atomic double mean_load;     /* gv_mean_load_of() */
     _Atomic double mean_sessions; /* gv_mean_sessions_of() */
     _Atomic double mean_idle;     /* the blocks of the sessions that pause, likewise averaged */
@@ -178,6 +184,9 @@ void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, u
 /** Do enough sessions return to the worker while their history is cached? If not, only its running
  * requests need memory. */
 bool gv_swap_has_reuse(struct gv_load_table *load, uint32_t worker);
+
+/** Is the size of the worker's cache known, and does it pay to keep paused sessions there? */
+bool gv_swap_keeps_sessions(struct gv_load_table *load, uint32_t worker);
 
 /** The requests of all nodes at the worker, averaged over about a minute. */
 double gv_mean_load_of(struct gv_load_table *load, uint32_t worker);

@@ -7,7 +7,8 @@
  * class the one that has had the least service for its weight (the virtual token counter of Sheng
  * et al., 2024). Service is the tokens that a flow's requests have used. It decays, and counts only
  * while the key has a queue, so an idle tenant builds up no advantage. A flow that is passed over
- * rises by one class every GV_QUEUE_PERIOD_MS, without limit, so none starves.
+ * rises by one class every GV_QUEUE_PERIOD_MS, without limit, so none starves. While memory is
+ * short, requests that begin a task go behind all others (order.h).
  *
  * Requests stay at their node. Each node publishes its first request and the service that it has
  * given (struct gv_queue_notice), and lets a request go only if no notice names a better one. A
@@ -24,7 +25,8 @@
  *     unless gv_placement_keeps_waiting(): gv_placement_pick(), for each leg
  *         not placed yet:  gv_queues_hold() and gv_queues_note_quote(); repeat after `again_ms`,
  *                          and when on_first is called
- *         placed:          gv_queues_charge() with its uncached tokens; gv_queues_release()
+ *         placed:          gv_queues_charge() with its uncached tokens;
+ *                          gv_queues_charge_memory(); gv_queues_release()
  *         anything else:   gv_queues_leave()
  *     at the end of the answer: gv_queues_charge() with GV_QUEUE_OUTPUT_WEIGHT x its tokens
  *     if it ends without any answer: gv_queues_leave()
@@ -63,6 +65,11 @@
 #define GV_QUEUE_PERIOD_MS 60000u
 #define GV_NOTICE_RENEW_MS 250u  /* between a node's notices, while any request waits */
 #define GV_NOTICE_STALE_MS 2000u /* a notice that is not renewed is dropped after this */
+
+/* Limit of queues, in ms: The time to the first token for which a session that has begun waits for
+ * memory. Beyond: It is swapped in, unless such swaps would take over a fifth of the engines' time.
+ */
+#define GV_STALL_MS 150000u
 
 /* Limit of queues, in ms: A TTFT target. Beyond: An option is refused, and a header counts as this
  * limit. */
@@ -120,10 +127,11 @@ struct gv_queued {
     struct gv_list link;
     struct gv_queue_flow *flow; /* borrowed; NULL: it does not wait */
     uint64_t since_ms; /* when it, or its client's earlier try, began to wait; orders a flow */
-    enum gv_hold_reason reason;          /* why it was last held */
-    struct gv_list deadline_link;        /* while it goes by its deadline */
-    uint32_t target_ms;                  /* the one of its targets that orders it; 0: it has none */
-    uint32_t bytes, lead_ms, prefill_ms; /* of its last quote */
+    enum gv_hold_reason reason;   /* why it was last held */
+    struct gv_list deadline_link; /* while it goes by its deadline */
+    uint32_t target_ms;           /* the one of its targets that orders it; 0: it has none */
+    struct gv_list ready_link;    /* unless it claims as a start; see order.h */
+    struct gv_quote quote;        /* its last one */
 };
 
 static inline bool gv_queued_is_waiting(const struct gv_queued *request)
@@ -182,6 +190,11 @@ void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64
 void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
                       uint64_t tokens);
 
+/** Count the KV memory of a request that was placed for its sender. `hold` is as for
+ * gv_queues_release(). */
+void gv_queues_charge_memory(struct gv_queues *queues, const char *key,
+                             const struct gv_sender *sender, const struct gv_hold *hold);
+
 /** The requests that wait for `key` at all nodes, as a share of those that wait for any model of
  * `worker`. Above 0. */
 double gv_queues_share(struct gv_queues *queues, const char *key, const struct gv_worker *worker);
@@ -207,7 +220,8 @@ struct gv_notice_flow {
     uint64_t service;     /* at the sending node: decayed tokens x 1000 / the tenant's weight */
     uint64_t released_ms; /* when the node last let one of its requests go; 0: never */
     uint64_t bytes;       /* that its requests at the node have to prefill */
-    double weight;        /* of the tenant, if there are such bytes */
+    double weight;        /* of the tenant */
+    uint64_t held_bytes;  /* the node's part of the KV memory that its sessions hold */
 };
 
 /* The lanes in which a flow serves its requests. The mesh protocol depends on this order. */
@@ -217,6 +231,14 @@ enum gv_lane {
     GV_LANE_TIMELY,      /* it goes by the deadline of its TTFT target */
     GV_LANE_UNTIMED,     /* it has no target, or that was given up */
     GV_LANE_COUNT
+};
+
+/* Is the first request of a node a deferred start? The mesh protocol depends on this order. */
+enum gv_first_deferral {
+    GV_DEFERRAL_UNKNOWN = 0, /* its node is of version 0.7.0 or older, and defers none */
+    GV_DEFERRAL_NO,
+    GV_DEFERRAL_YES,
+    GV_DEFERRAL_COUNT
 };
 
 /* How the waiting requests stand to the operator's TTFT target. Of several tenants' targets, this
@@ -247,6 +269,8 @@ struct gv_queue_notice {
     uint32_t releases_per_hour; /* the node's recent rate, over the time in which requests waited */
     enum gv_lane first_lane;
     uint32_t first_target_ms;
+    enum gv_first_deferral first_deferral;
+    uint32_t begun_ms;   /* the time in which all workers together prefill its begun requests */
     struct gv_pace pace; /* for the flows that wait at the node */
     struct gv_target_outlook outlook;
     uint32_t flow_count;

@@ -53,10 +53,16 @@ struct gv_queue_status {
     uint32_t length;          /* the requests that wait at all nodes; 0 if `keeps_waiting` */
     uint64_t longest_wait_ms; /* of the key's oldest request, if this one is FIRST or new */
     uint64_t since_ms;        /* wall clock when the request began to wait; 0: it has not */
-    uint64_t credit_ms;  /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
-    struct gv_pace pace; /* if FIRST */
-    bool is_suspended;   /* it waits, and not only for a slot, so it is in no working set */
-    bool is_overflowing; /* requests have waited lately, and a fallback serves some */
+    uint64_t credit_ms;   /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
+    struct gv_pace pace;  /* unless `keeps_waiting` */
+    double spare_bytes;   /* of KV memory, by which its flow is below its share */
+    double higher_tokens; /* if it is bulk: the recent service of the classes above it */
+    bool is_outranked;    /* it is bulk, and those classes may need the memory */
+    bool is_begun;        /* it has claimed as a begun session before */
+    bool has_target;      /* it or a waiting request has a TTFT target of the operator */
+    bool is_stalled;      /* it has begun, and has waited so long that it is swapped in */
+    bool is_suspended;    /* it waits, and not only for a slot, so it is in no working set */
+    bool is_overflowing;  /* requests have waited lately, and a fallback serves some */
     /* It waits here while all batches are full, so that others can overtake it. That holds for bulk
      * and for tenants, and admit.c extends it to the default class if `has_slot_queue`. */
     bool yields_slots;
@@ -85,11 +91,22 @@ struct gv_session_history {
     bool is_evicted;   /* the tries may list it, but only recall.from blocks count as cached */
 };
 
+/* What a request may expect of a queue for memory; see admission.h, Starts. */
+enum gv_claim {
+    GV_CLAIM_TURN = 0, /* its turn among the others, as where sessions rotate or memory suffices */
+    GV_CLAIM_BEGUN,    /* that, and to be swapped in before it stalls */
+    GV_CLAIM_START     /* what the others leave, and a small share of the time */
+};
+
 /* What it would take to serve a request that waits. Its queue plans for TTFT targets with this. */
 struct gv_quote {
-    uint32_t bytes;      /* of prompt, to prefill */
-    uint32_t lead_ms;    /* from its release until its first token */
-    uint32_t prefill_ms; /* the part of that time which its own prompt takes */
+    uint32_t bytes;        /* of usual prompts that take as long to prefill as this one */
+    uint32_t lead_ms;      /* from its release until its first token */
+    uint32_t prefill_ms;   /* the part of that time which its own prompt takes */
+    uint32_t memory_bytes; /* that it would add to a working set */
+    uint32_t cost_ms;      /* the credit with which it goes without room */
+    enum gv_claim claim;
+    double fleet_bytes;  /* that sessions may fill at all workers together */
     double bytes_per_ms; /* the prefill speed of all workers together; 0: there is no quote */
     double target_share; /* the largest swap share for a target of the operator */
     double asked_share;  /* and for one of a client */
@@ -103,6 +120,7 @@ struct gv_hold {
     bool is_forced;   /* no worker has room, but the credit covers `cost_ms`, so it goes */
     uint32_t passing_blocks; /* what it takes of the share of short requests, to go without room */
     bool is_partitioned;     /* the rules of partition.h have applied */
+    uint32_t held_bytes;     /* what it counts for in the KV memory of its flow */
     uint32_t cycle_s;        /* from the session's last turn until this one arrived */
     struct gv_quote quote;   /* if it must wait */
     struct gv_session_history history;

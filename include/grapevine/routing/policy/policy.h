@@ -41,7 +41,8 @@ struct gv_policy_options {
     double load_bound;    /* for hashing: a worker's load stays within this times the mean, plus 1;
                              e.g. 1.25 */
     double swap_share;    /* --swap-share: engine time for swapping sessions in; above 0 */
-    bool is_share_fixed;  /* the operator has given it, so it also bounds what a TTFT target gets */
+    bool is_share_fixed;  /* the operator has given it, so sessions rotate, and no TTFT target gets
+                             more */
     uint32_t block_bytes; /* prompt bytes per fingerprint */
     uint32_t hash_blocks; /* prefix_hash: how many leading blocks are hashed; 0 counts as 1 */
     enum gv_assignment assignment; /* manual */

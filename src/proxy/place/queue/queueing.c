@@ -76,10 +76,15 @@ static void charge(struct gv_request *request, uint64_t tokens)
     }
 }
 
-/* Charge the part of the prompt that the worker has not cached. Leg 0 always computes the prompt:
- * it is the prefill leg of a pair, or else the only leg. */
-static void charge_prompt(struct gv_request *request)
+/* Charge its memory, and the part of the prompt that is not cached. Leg 0 always computes the
+ * prompt: it is the prefill leg of a pair, or else the only leg. */
+static void charge_prompt(struct gv_request *request, const struct gv_hold *hold)
 {
+    struct gv_queueing *queueing = &request->queueing;
+    if (request->proxy->shared->queues != NULL) {
+        gv_queues_charge_memory(request->proxy->shared->queues, queueing->key,
+                                &queueing->queued.sender, hold);
+    }
     const struct gv_decision *decision = &request->legs[0].reservation.decision;
     double bytes = (double)(request->plan.text_bytes - decision->held_bytes);
     if (bytes > 0) {
@@ -437,7 +442,7 @@ static enum gv_problem conclude_placement(struct gv_request *request, enum gv_pr
     bool is_placed = problem == GV_PROBLEM_NONE;
     if (is_placed && !request->retry.has_begun) {
         /* Charge before leaving the queue, since the charge affects which request is next. */
-        charge_prompt(request);
+        charge_prompt(request, hold);
     }
     if (gv_queueing_is_waiting(&request->queueing)) {
         if (end == GV_QUEUE_EXIT_ROOM && request->proxy->draining) {

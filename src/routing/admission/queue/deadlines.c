@@ -62,7 +62,8 @@ struct gv_queued *gv_deadlines_earliest(struct gv_queue_flow *flow, uint64_t wal
         struct gv_queued *request = request_at(at);
         /* The engines' backlog may have shrunk since the quote. So while the flow meets its target,
          * only a request that is surely late is given up. */
-        uint32_t lead_ms = flow->is_unattainable ? request->lead_ms : request->prefill_ms;
+        uint32_t lead_ms =
+            flow->is_unattainable ? request->quote.lead_ms : request->quote.prefill_ms;
         if (flow->queue->quote.is_rotating || wall_ms + lead_ms < gv_deadline_of(request)) {
             return request;
         }

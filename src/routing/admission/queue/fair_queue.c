@@ -14,6 +14,8 @@
  * to this share of the longest wait. */
 #define DEBT_SHARE       0.25
 #define DUE_AHEAD_MAX_MS 600000u /* the largest debt; more can only come from a wrong clock */
+#define STALL_SHARE      0.2     /* of the engines' time, for the swaps that end stalls */
+#define STALL_BURST      2       /* such swaps that may exceed it */
 #define QUOTE_SAMPLES    8u      /* the requests over which quotes are averaged */
 
 double gv_fair_queue_length(const struct gv_fair_queue *queue)
@@ -60,6 +62,7 @@ void gv_fair_queue_backdate(struct gv_queued *request, uint64_t since_ms, uint64
         gv_list_remove(&request->link);
         gv_list_add(find_old_place(request->flow, since_ms), &request->link);
         gv_deadlines_insert(request);
+        gv_order_insert(request);
         request->flow->queue->must_publish = true;
         gv_order_find_first(request->flow->queue, wall_ms);
     }
@@ -90,25 +93,56 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
     gv_list_add(is_retry ? find_old_place(flow, request->since_ms) : &flow->requests,
                 &request->link);
     gv_deadlines_insert(request);
-    if (head_of(flow) == request || gv_deadlines_earliest(flow, wall_ms) == request) {
+    gv_order_insert(request);
+    if (flow->ready.next == &request->ready_link ||
+        gv_deadlines_earliest(flow, wall_ms) == request) {
         gv_order_find_first(queue, wall_ms);
     }
     return GV_OK;
 }
 
+static uint64_t begun_ms_of(const struct gv_quote *quote)
+{
+    return quote->claim == GV_CLAIM_BEGUN ? (uint64_t)(quote->bytes / quote->bytes_per_ms) : 0;
+}
+
+static void replace_quote(struct gv_queued *request, const struct gv_quote *quote)
+{
+    struct gv_queue_flow *flow = request->flow;
+    flow->bytes += (uint64_t)quote->bytes - request->quote.bytes;
+    flow->queue->begun_ms += begun_ms_of(quote) - begun_ms_of(&request->quote);
+    request->quote = *quote;
+}
+
 void gv_fair_queue_note_quote(struct gv_queued *request, const struct gv_quote *quote)
 {
     struct gv_fair_queue *queue = request->flow->queue;
-    if (request->bytes == 0) {
+    if (request->quote.bytes == 0) {
         uint32_t count = queue->mean_lead_ms > 0 ? QUOTE_SAMPLES : 1;
         queue->mean_lead_ms = gv_decay_mean(queue->mean_lead_ms, quote->lead_ms, count);
         queue->mean_prefill_ms = gv_decay_mean(queue->mean_prefill_ms, quote->prefill_ms, count);
     }
-    request->flow->bytes = request->flow->bytes - request->bytes + quote->bytes;
-    request->bytes = quote->bytes;
-    request->lead_ms = quote->lead_ms;
-    request->prefill_ms = quote->prefill_ms;
+    bool has_changed = quote->claim != request->quote.claim;
+    replace_quote(request, quote);
     queue->quote = *quote;
+    if (has_changed) {
+        gv_order_insert(request);
+        gv_order_find_first(queue, queue->busy_ms);
+    }
+}
+
+/* If each of the sessions that wait is swapped in after the same time, their prefill takes the
+ * share `begun_ms` / that time. So to keep the share, the time grows with their number. One
+ * prefill of a long session takes much of that share, so a few such swaps are allowed beyond it. */
+bool gv_fair_queue_is_stalled(const struct gv_queued *request, uint64_t wall_ms)
+{
+    const struct gv_fair_queue *queue = request->flow->queue;
+    uint64_t waited_ms = since(request->since_ms, wall_ms);
+    double allowed_ms =
+        (double)waited_ms * STALL_SHARE + STALL_BURST * (double)begun_ms_of(&request->quote);
+    return request->quote.claim == GV_CLAIM_BEGUN &&
+           waited_ms + request->quote.lead_ms >= GV_STALL_MS &&
+           allowed_ms >= (double)(queue->begun_ms + queue->remote_begun_ms);
 }
 
 struct gv_pacing gv_fair_queue_pacing(const struct gv_fair_queue *queue)
@@ -126,12 +160,14 @@ struct gv_pacing gv_fair_queue_pacing(const struct gv_fair_queue *queue)
 }
 
 void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
-                          uint64_t tokens)
+                          uint64_t tokens, uint32_t held_bytes)
 {
     struct gv_queue_flow *flow = gv_flows_of(&queue->flows, sender);
     if (flow != NULL) {
         flow->service = fmin(flow->service + (double)tokens * SERVICE_UNIT / sender->weight,
                              (double)SERVICE_MAX);
+        flow->held_bytes = fmin(flow->held_bytes + held_bytes, (double)SERVICE_MAX);
+        flow->weight = sender->weight;
         queue->has_service = true;
     }
     /* The charge may have cost the flow its lead. If that were noticed only at the next tick, the
@@ -219,10 +255,12 @@ static uint64_t debt_limit_ms(const struct gv_fair_queue *queue, uint64_t wall_m
 }
 
 /* A request above the default class, or close to its deadline, has unlimited credit until the queue
- * reaches its limit of debt. */
+ * reaches its limit of debt. Where starts are deferred, a class gets memory by its share instead.
+ */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    bool may_borrow = (is_urgent(queue->first) || gv_pacing_is_due(queue, wall_ms)) &&
+    bool may_borrow = queue->first->quote.claim == GV_CLAIM_TURN &&
+                      (is_urgent(queue->first) || gv_pacing_is_due(queue, wall_ms)) &&
                       queue->due_ms <= wall_ms + debt_limit_ms(queue, wall_ms);
     return may_borrow ? UINT64_MAX : since(queue->due_ms, wall_ms);
 }
@@ -237,7 +275,11 @@ static void spend_credit(struct gv_fair_queue *queue, const struct gv_hold *hold
 {
     uint64_t debt_ms = queue->reason != GV_HOLD_PREFILL ? debt_limit_ms(queue, wall_ms) : 0;
     uint64_t latest_ms = wall_ms + (hold->is_forced ? DUE_AHEAD_MAX_MS : debt_ms);
-    queue->due_ms = later(queue->due_ms, earlier(queue->due_ms + hold->cost_ms, latest_ms));
+    /* Credit is not saved up for several requests, as while only begun sessions wait. */
+    uint64_t due_ms =
+        later(queue->due_ms + hold->cost_ms, queue->quote.claim == GV_CLAIM_TURN ? 0 : wall_ms);
+    queue->due_ms =
+        hold->cost_ms > 0 ? later(queue->due_ms, earlier(due_ms, latest_ms)) : queue->due_ms;
     queue->own_due_ms = queue->due_ms;
 }
 
@@ -247,8 +289,8 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     struct gv_fair_queue *queue = flow->queue;
     gv_list_remove(&request->link);
     gv_deadlines_remove(request, hold != NULL, wall_ms);
-    flow->bytes -= request->bytes;
-    request->bytes = 0;
+    gv_list_remove(&request->ready_link);
+    replace_quote(request, &(struct gv_quote){.bytes = 0});
     request->flow = NULL;
     flow->waiting -= 1;
     queue->waiting[request->sender.priority] -= 1;
@@ -275,8 +317,9 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
  * which is that of the node's first request. */
 static void add_flow_to_notice(struct gv_queue_notice *notice, const struct gv_queue_flow *flow)
 {
-    struct gv_notice_flow entry = {flow->id, (uint64_t)flow->service, flow->released_ms,
-                                   flow->bytes, flow->bytes > 0 ? flow->weight : 0};
+    struct gv_notice_flow entry = {flow->id,          (uint64_t)flow->service,
+                                   flow->released_ms, flow->bytes,
+                                   flow->weight,      (uint64_t)flow->held_bytes};
     if (notice->flow_count < GV_NOTICE_FLOWS_MAX) {
         notice->flows[notice->flow_count++] = entry;
         return;
@@ -312,11 +355,13 @@ bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
         add_flow_to_notice(notice, first);
         notice->first_flow = first->id;
         notice->first_since_ms = queue->first->since_ms;
-        notice->first_passed_ms = passed_over_since(first);
+        notice->first_passed_ms = passed_over_since(queue->first);
         notice->oldest_since_ms = oldest_since(queue);
         notice->reason = queue->reason;
         notice->first_lane = queue->first_lane;
         notice->first_target_ms = queue->first->target_ms;
+        notice->first_deferral = queue->is_first_deferred ? GV_DEFERRAL_YES : GV_DEFERRAL_NO;
+        notice->begun_ms = (uint32_t)earlier(queue->begun_ms, UINT32_MAX);
         notice->pace = queue->pacing.pace;
         notice->outlook = queue->pacing.outlook;
     }
@@ -345,12 +390,15 @@ static void count_notice(struct gv_fair_queue *queue, struct gv_queue_notice *no
                 later(flow->remote_released_ms, earlier(entry.released_ms, wall_ms));
             entry.bytes = earlier(entry.bytes, SERVICE_MAX);
             flow->remote_bytes += entry.bytes;
+            entry.held_bytes = earlier(entry.held_bytes, SERVICE_MAX);
+            flow->remote_held_bytes += entry.held_bytes;
             flow->weight = flow->waiting == 0 && entry.weight > 0 ? entry.weight : flow->weight;
             flow->mentions += 1;
             notice->flows[counted++] = entry;
         }
     }
     notice->flow_count = counted;
+    queue->remote_begun_ms += notice->begun_ms;
     queue->remote_waiting += gv_notice_has_waiting(notice);
 }
 
@@ -360,8 +408,10 @@ static void discount_notice(struct gv_fair_queue *queue, const struct gv_queue_n
         struct gv_queue_flow *flow = gv_flows_find(&queue->flows, notice->flows[i].id);
         flow->remote_service -= notice->flows[i].service;
         flow->remote_bytes -= notice->flows[i].bytes;
+        flow->remote_held_bytes -= notice->flows[i].held_bytes;
         flow->mentions -= 1;
     }
+    queue->remote_begun_ms -= notice->begun_ms;
     queue->remote_waiting -= gv_notice_has_waiting(notice);
 }
 
@@ -464,6 +514,7 @@ static void decay(struct gv_fair_queue *queue, uint64_t wall_ms)
         gv_decay(queue->release_span_ms, factor, was_busy * (1 - factor) * GV_QUEUE_PERIOD_MS);
     gv_flows_decay(&queue->flows, factor);
     queue->pacing = gv_pacing_plan(queue, wall_ms);
+    queue->has_target = gv_fair_queue_pacing(queue).outlook.target_ms > 0;
 }
 
 void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)

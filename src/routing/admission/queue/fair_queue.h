@@ -37,6 +37,9 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
 
 void gv_fair_queue_note_quote(struct gv_queued *request, const struct gv_quote *quote);
 
+/** Has the request begun, and waited so long that it is swapped in whatever its position? */
+bool gv_fair_queue_is_stalled(const struct gv_queued *request, uint64_t wall_ms);
+
 /** What the targets at all nodes need. */
 struct gv_pacing gv_fair_queue_pacing(const struct gv_fair_queue *queue);
 
@@ -58,7 +61,7 @@ struct gv_wait_estimate gv_fair_queue_estimate_wait(const struct gv_fair_queue *
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms);
 
 void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
-                          uint64_t tokens);
+                          uint64_t tokens, uint32_t held_bytes);
 
 /** Let service decay, forget stale notices, and find the first request anew. */
 void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms);

@@ -31,23 +31,28 @@ struct gv_queue_flow *gv_flows_open(struct gv_flows *flows, uint64_t id)
         gv_mem_free(GV_MEM_REQUEST, flow);
         return NULL;
     }
-    *flow = (struct gv_queue_flow){.queue = flows->queue, .id = id};
+    *flow = (struct gv_queue_flow){.queue = flows->queue, .id = id, .weight = 1};
     gv_list_init(&flow->link);
     gv_list_init(&flow->requests);
+    gv_list_init(&flow->ready);
     gv_list_init(&flow->timely);
     return flow;
 }
 
+static uint64_t id_of(const struct gv_sender *sender)
+{
+    return (sender->tenant & ~CLASS_MASK) | sender->priority;
+}
+
 struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender *sender)
 {
-    struct gv_queue_flow *flow =
-        gv_flows_open(flows, (sender->tenant & ~CLASS_MASK) | sender->priority);
+    struct gv_queue_flow *flow = gv_flows_open(flows, id_of(sender));
     return flow != NULL ? flow : gv_flows_open(flows, sender->priority);
 }
 
 void gv_flows_decay(struct gv_flows *flows, double factor)
 {
-    flows->has_urgent = false;
+    *flows = (struct gv_flows){.by_id = flows->by_id, .queue = flows->queue};
     size_t cursor = 0;
     struct gv_slice id;
     void *value;
@@ -56,13 +61,45 @@ void gv_flows_decay(struct gv_flows *flows, double factor)
         flow->service = gv_decay(flow->service, factor, 0);
         flow->waited_ms = gv_decay(flow->waited_ms, factor, 0);
         flow->release_count = gv_decay(flow->release_count, factor, 0);
-        flows->has_urgent |= (flow->id & CLASS_MASK) < GV_PRIORITY_DEFAULT &&
-                             flow->service + (double)flow->remote_service >= SERVICE_UNIT;
+        flow->held_bytes = gv_decay(flow->held_bytes, factor, 0);
+        double service = flow->service + (double)flow->remote_service;
+        uint64_t class = flow->id & CLASS_MASK;
+        flows->tokens[class] += service >= SERVICE_UNIT ? service * flow->weight / SERVICE_UNIT : 0;
+        flow->counted_bytes = flow->held_bytes + (double)flow->remote_held_bytes;
+        flows->held_bytes[class] += flow->counted_bytes;
+        flows->weights[class] += flow->weight;
         if (flow->service < SERVICE_UNIT && flow->mentions == 0 &&
             gv_list_is_empty(&flow->requests)) {
             gv_mem_free(GV_MEM_REQUEST, gv_map_take(&flows->by_id, id));
         }
     }
+}
+
+double gv_flows_tokens_above(const struct gv_flows *flows, enum gv_priority priority)
+{
+    double tokens = 0;
+    for (uint32_t i = 0; i < (uint32_t)priority; i++) {
+        tokens += flows->tokens[i];
+    }
+    return tokens;
+}
+
+double gv_flows_spare_bytes(const struct gv_flows *flows, const struct gv_sender *sender,
+                            double fleet_bytes)
+{
+    const struct gv_queue_flow *flow = gv_flows_find(flows, id_of(sender));
+    if (flow == NULL && flows->by_id.count >= GV_QUEUE_FLOWS_MAX) {
+        return 0;
+    }
+    double own_bytes = flow != NULL ? flow->held_bytes + (double)flow->remote_held_bytes : 0;
+    double seen_bytes = own_bytes - (flow != NULL ? flow->counted_bytes : 0);
+    for (uint32_t i = 0; i < GV_PRIORITY_COUNT; i++) {
+        fleet_bytes -= i < (uint32_t)sender->priority ? flows->held_bytes[i] : 0;
+        seen_bytes += i < (uint32_t)sender->priority ? 0 : flows->held_bytes[i];
+    }
+    double weights = flows->weights[sender->priority] + (flow == NULL ? sender->weight : 0);
+    return fmin(fleet_bytes, seen_bytes) * sender->weight / fmax(weights, sender->weight) -
+           own_bytes;
 }
 
 static struct gv_flow_view *smallest(struct gv_flow_view *views, uint32_t count)

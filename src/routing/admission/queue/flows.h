@@ -28,7 +28,12 @@ struct gv_queue_flow {
     uint64_t remote_service; /* the sum of the service in other nodes' notices */
     uint64_t released_ms;    /* when this node last released one of its requests */
     uint64_t remote_released_ms;
-    uint32_t mentions; /* stored notices that list it; it is not freed while above 0 */
+    uint32_t mentions;    /* stored notices that list it; it is not freed while above 0 */
+    struct gv_list ready; /* those of `requests` that do not claim as starts, the oldest first */
+    /* See gv_flows_spare_bytes(). */
+    double held_bytes;
+    uint64_t remote_held_bytes;
+    double counted_bytes; /* its part of gv_flows.held_bytes */
     /* See deadlines.h. */
     struct gv_list timely; /* those of `requests` that go by deadline, the earliest first */
     double waited_ms,
@@ -43,7 +48,10 @@ struct gv_queue_flow {
 struct gv_flows {
     struct gv_map by_id;         /* struct gv_queue_flow, owned */
     struct gv_fair_queue *queue; /* borrowed */
-    bool has_urgent;             /* a class above the default was served lately */
+    /* Sums over all nodes for each class, as of the last gv_flows_decay(). */
+    double tokens[GV_PRIORITY_COUNT]; /* of recent service */
+    double held_bytes[GV_PRIORITY_COUNT];
+    double weights[GV_PRIORITY_COUNT];
 };
 
 void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue);
@@ -59,9 +67,22 @@ struct gv_queue_flow *gv_flows_open(struct gv_flows *flows, uint64_t id);
  * that has no tenant. NULL: there is no memory. */
 struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender *sender);
 
-/** Multiply the service of all flows by `factor`, and free unused flows with less than a token
- * left. */
+/** Multiply the service and the memory of all flows by `factor`, and free unused flows with less
+ * than a token of service left. */
 void gv_flows_decay(struct gv_flows *flows, double factor);
+
+/** The recent service of the classes above `priority`, in tokens. */
+double gv_flows_tokens_above(const struct gv_flows *flows, enum gv_priority priority);
+
+/** The KV memory by which the sender is below its share; at most 0 if it is not. A class may fill
+ * what the higher ones leave of `fleet_bytes`, and its tenants divide that by their weights.
+ *
+ * A flow's memory is a decaying sum. A session adds its bytes once when it enters a working set,
+ * and with each later turn as many as have decayed since the last. That is only an estimate, so
+ * no flow is entitled to more than its own class and the lower ones are seen to hold. A flow that
+ * is alone is thus never below its share. */
+double gv_flows_spare_bytes(const struct gv_flows *flows, const struct gv_sender *sender,
+                            double fleet_bytes);
 
 /** Describe the flows in a list; see gv_queues_flows(). */
 uint32_t gv_flows_view(const struct gv_list *backlog, uint64_t wall_ms, struct gv_flow_view *views,

@@ -117,6 +117,6 @@ bool gv_pacing_is_due(const struct gv_fair_queue *queue, uint64_t wall_ms)
     const struct gv_queued *first = queue->first;
     return queue->first_lane == GV_LANE_TIMELY && queue->quote.is_rotating &&
            wall_ms < gv_deadline_of(first) &&
-           (double)since(first->since_ms, wall_ms) + first->lead_ms >=
+           (double)since(first->since_ms, wall_ms) + first->quote.lead_ms >=
                PLANNED_SHARE * first->target_ms;
 }

@@ -38,6 +38,9 @@ struct gv_fair_queue {
     uint32_t remote_waiting;       /* other nodes at which requests wait */
     struct gv_queued *first; /* borrowed; the next to go at this node; NULL: none waits here */
     enum gv_lane first_lane;
+    bool is_first_deferred;
+    bool has_target; /* a request with a TTFT target of the operator waits at any node */
+    uint64_t begun_ms, remote_begun_ms; /* see struct gv_queue_notice */
     /* Borrowed. The notice with the best request that ranks before `first`; NULL: there is none. */
     const struct gv_queue_notice *ahead;
     bool is_behind; /* `ahead` was last set; stays true if that notice is dropped */

@@ -186,6 +186,8 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
     }
     struct gv_queue_status status = {.position = GV_POSITION_ALONE,
                                      .is_urgent = request->sender.priority < GV_PRIORITY_DEFAULT,
+                                     .is_outranked = request->sender.priority == GV_PRIORITY_BULK,
+                                     .has_target = request->sender.target_ms > 0,
                                      .yields_slots = yields_slots(&request->sender)};
     status.has_lost_node = atomic_load_explicit(&queues->has_lost_node, memory_order_relaxed);
     if (!has_any(queues)) {
@@ -196,7 +198,10 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
         bool must_go = queue->first == request && must_go_for_drain(queues, queue, wall_ms);
-        bool is_first = must_go || (queue->first == request && queue->ahead == NULL);
+        status.is_begun = request->quote.claim == GV_CLAIM_BEGUN;
+        status.is_stalled = is_waiting && gv_fair_queue_is_stalled(request, wall_ms);
+        bool is_first =
+            must_go || status.is_stalled || (queue->first == request && queue->ahead == NULL);
         status.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
         status.first_reason = gv_fair_queue_reason(queue);
         status.queues = queues;
@@ -204,22 +209,31 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         status.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
         status.longest_wait_ms =
             is_first || !is_waiting ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
-        status.credit_ms = must_go    ? UINT64_MAX
-                           : is_first ? gv_fair_queue_credit(queue, wall_ms)
-                                      : 0;
-        status.pace = is_first ? gv_fair_queue_pacing(queue).pace : status.pace;
+        status.credit_ms = must_go || status.is_stalled ? UINT64_MAX
+                           : is_first                   ? gv_fair_queue_credit(queue, wall_ms)
+                                                        : 0;
         /* A request that waits only for a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && status.first_reason != GV_HOLD_SLOTS;
         /* So may one that waits for a certain worker; see partition.h. */
         may_pass = may_pass || (status.has_lost_node && queue->is_partitioned);
         status.keeps_waiting = is_waiting && !is_first && !may_pass;
+        status.pace = status.keeps_waiting ? status.pace : gv_fair_queue_pacing(queue).pace;
+        status.has_target |= queue->has_target;
         status.length =
             status.keeps_waiting ? 0 : (uint32_t)fmin(gv_fair_queue_length(queue), UINT32_MAX);
         status.has_slot_queue =
             status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS;
     }
     status.is_overflowing = queue != NULL && !status.keeps_waiting && has_diverted(queues, key);
-    status.has_urgent = queue != NULL && queue->flows.has_urgent;
+    if (queue != NULL) {
+        const struct gv_flows *flows = &queue->flows;
+        status.has_urgent = gv_flows_tokens_above(flows, GV_PRIORITY_DEFAULT) > 0;
+        status.higher_tokens =
+            status.is_outranked ? gv_flows_tokens_above(flows, GV_PRIORITY_BULK) : 0;
+        status.is_outranked = status.higher_tokens > 0;
+        status.spare_bytes =
+            gv_flows_spare_bytes(flows, &request->sender, queue->quote.fleet_bytes);
+    }
     gv_mutex_unlock(&queues->lock);
     return status;
 }
@@ -322,8 +336,8 @@ void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64
     gv_queues_release(queues, request, NULL, wall_ms);
 }
 
-void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
-                      uint64_t tokens)
+static void charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
+                   uint64_t tokens, uint32_t held_bytes)
 {
     if (!has_any(queues)) {
         return;
@@ -331,9 +345,21 @@ void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv
     gv_mutex_lock(&queues->lock);
     struct gv_fair_queue *queue = find_queue(queues, key);
     if (queue != NULL) {
-        gv_fair_queue_charge(queue, sender, tokens);
+        gv_fair_queue_charge(queue, sender, tokens, held_bytes);
     }
     gv_mutex_unlock(&queues->lock);
+}
+
+void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
+                      uint64_t tokens)
+{
+    charge(queues, key, sender, tokens, 0);
+}
+
+void gv_queues_charge_memory(struct gv_queues *queues, const char *key,
+                             const struct gv_sender *sender, const struct gv_hold *hold)
+{
+    charge(queues, key, sender, 0, hold->held_bytes);
 }
 
 double gv_queues_share(struct gv_queues *queues, const char *key, const struct gv_worker *worker)
