@@ -130,6 +130,7 @@ nav:
       - Architecture: ../ARCHITECTURE.md
       - Contributing: ../CONTRIBUTING.md
       - The scheduler: internals/scheduler.md
+      - Admission in detail: internals/admission.md
       - Changing the scheduler: internals/scheduler-changes.md
       - Layers, locks and glossary: internals/design.md
       - Mesh protocol: internals/protocol.md
