@@ -18,7 +18,7 @@ constexpr double STALL_MAX_S = 180;
 {
     char flags[256];
     va_list arguments;
-    va_start(arguments);
+    va_start(arguments, format);
     (void)vsnprintf(flags, sizeof flags, format, arguments);
     va_end(arguments);
     CU_ASSERT_EQUAL_FATAL(lab(load, flags), 0);
