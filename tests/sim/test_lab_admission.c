@@ -336,17 +336,20 @@ static void long_responses_on_small_caches_lose_little_throughput(void)
  * hits. Single runs scatter by 0.05 with the number of users, so their mean is judged. */
 static void moderately_long_responses_keep_their_cache_hits(void)
 {
+    const uint32_t count = 9;
     double hit_rate = 0;
-    for (uint32_t i = 0; i < 3; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         lab_options_init(&options);
         lab_agents_draw(3000, &options);
         options.sweep_ms = LAB_SWEEP_QUICK_MS;
-        if (i > 0) {
+        if (i == 1 || i == 2) {
             options.trace.seed = options.routers = 2 * i - 1;
             options.agents.users = 60 + 10 * i;
+        } else if (i > 2) {
+            options.agents.users = 76 + 3 * i;
         }
         struct lab_result result = run("prefix_cost");
-        hit_rate += lab_hit_rate(&result) / 3;
+        hit_rate += lab_hit_rate(&result) / count;
     }
     GV_ASSERT_THAT(hit_rate, >=, 0.55);
 }
