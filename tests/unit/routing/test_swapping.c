@@ -83,11 +83,6 @@ static void the_first_goes_without_room_when_its_prefill_is_the_share_of_its_cre
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, SESSION, 0), queue_status, true),
                     GV_HOLD_MEMORY);
     CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.3, 1);
-    for (queue_status.longest_wait_ms = 200000; queue_status.longest_wait_ms <= 400000;
-         queue_status.longest_wait_ms += 200000) {
-        CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_MEMORY);
-        CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.3, 1);
-    }
     queue_status.credit_ms = hold->cost_ms - 1;
     CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_MEMORY);
     queue_status.credit_ms += 1;

@@ -42,7 +42,7 @@ struct gv_queues;
 /* The swap share that the TTFT targets of a queue ask for; see admission.h, Targets. */
 struct gv_pace {
     double share;    /* that meets all targets that can be met; 0: there are none */
-    bool covers_all; /* every waiting request has such a target, so no more is needed */
+    bool covers_all; /* every waiting request has such a target; nodes of 0.7.0 read this */
 };
 
 /* What admission needs to know of a request and its queue; see gv_queues_status(). */
@@ -50,9 +50,8 @@ struct gv_queue_status {
     struct gv_queues *queues; /* borrowed; may be NULL unless the position is FIRST */
     enum gv_position position;
     enum gv_hold_reason first_reason; /* why the head of the queue waits; NONE: it is empty */
-    uint32_t length;          /* the requests that wait at all nodes; 0 if `keeps_waiting` */
-    uint64_t longest_wait_ms; /* of the key's oldest request, if this one is FIRST or new */
-    uint64_t since_ms;        /* wall clock when the request began to wait; 0: it has not */
+    uint32_t length;      /* the requests that wait at all nodes; 0 if `keeps_waiting` */
+    uint64_t since_ms;    /* wall clock when the request began to wait; 0: it has not */
     uint64_t credit_ms;   /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
     struct gv_pace pace;  /* unless `keeps_waiting` */
     double spare_bytes;   /* of KV memory, by which its flow is below its share */

@@ -207,8 +207,6 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         status.queues = queues;
         status.since_ms = request->since_ms;
         status.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
-        status.longest_wait_ms =
-            is_first || !is_waiting ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
         status.credit_ms = must_go || status.is_stalled ? UINT64_MAX
                            : is_first                   ? gv_fair_queue_credit(queue, wall_ms)
                                                         : 0;
