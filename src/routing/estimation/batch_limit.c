@@ -86,3 +86,11 @@ void gv_batch_limit_observe(struct gv_load_table *table, uint32_t worker, uint32
     }
     line_at(table, worker)->batch_limit = gv_batch_limit_of(table, worker).requests;
 }
+
+bool gv_batch_lacks_room(const struct gv_load_table *table, uint32_t worker, uint32_t others,
+                         uint64_t kv_bytes)
+{
+    uint64_t memory_bytes = gv_load_belief(table, worker).memory_bytes;
+    return others >= gv_batch_limit_of(table, worker).requests ||
+           (memory_bytes > 0 && kv_bytes > memory_bytes);
+}

@@ -89,7 +89,7 @@ static void fit_decode(const double *sum, struct gv_service_time *service)
     /* A spread of less than one unit is only the rounding of equal contexts. */
     double slope = excess_squared > sum[GV_CONTEXT_BATCH_REQUESTS] ? excess_ms / excess_squared : 0;
     service->mean_context_bytes = gv_round_to_level(mean * GV_CONTEXT_UNIT_BYTES);
-    double least_ms = service->token_ms * gv_service_usual.crowd_ms / gv_service_usual.token_ms;
+    double least_ms = gv_service_usual_crowd_ms(service);
     service->context_ms = fmin(gv_round_to_level(slope / GV_CONTEXT_UNIT_BYTES),
                                fmax(service->crowd_ms - least_ms, 0) / service->mean_context_bytes);
 }

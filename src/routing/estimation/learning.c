@@ -337,8 +337,7 @@ static void divide_prompt(struct gv_load_served *served, const struct gv_plan *p
     double cached =
         fmax((double)given_bytes, fmax((double)plan->answered_bytes,
                                        (double)(decision->held_bytes + decision->transfer.bytes)));
-    /* The tries forget a prompt whose client has left, but the engine keeps what it has computed.
-     */
+    /* The tries forget a prompt whose client has left, but the engine keeps its KV cache. */
     cached = plan->session.is_repeat ? (double)plan->text_bytes : cached;
     if (answer->has_cached && answer->prompt_tokens > 0 && is_plausible(answer)) {
         cached = (double)plan->text_bytes * (double)answer->cached_tokens /
@@ -368,7 +367,7 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
         .load = decision->sequences,
         .queued_bytes = decision->queued_bytes,
         .overtaken_bytes = reservation->overtaken_bytes,
-        .dequeued_bytes = reservation->has_output ? reservation->dequeued_bytes : 0,
+        .dequeued_bytes = reservation->dequeued_bytes,
         .backlog_ms = reservation->backlog_ms,
         .prompt_bytes = plan->text_bytes,
         .kv_bytes = reservation->beside_kv_bytes,

@@ -89,15 +89,14 @@ static bool may_have_waited(struct gv_load_table *table, uint32_t worker,
 {
     struct gv_load_report report = {.waiting = 0};
     (void)gv_load_heard(table, worker, &report);
-    uint64_t memory_bytes = gv_load_belief(table, worker).memory_bytes;
     /* A response in one piece was also delayed by the prompts that came during its decoding. */
     struct gv_load now = gv_load_get(table, worker);
     uint64_t other_bytes = served->overtaken_bytes + served->dequeued_bytes +
                            (served->is_stream ? 0 : now.own_bytes + now.remote_bytes);
     return 4 * other_bytes > served->missing_bytes || report.waiting > 0 ||
            4000 * served->backlog_ms > served->first_us ||
-           served->load >= gv_batch_limit_of(table, worker).requests ||
-           (memory_bytes > 0 && served->kv_bytes + served->prompt_bytes > memory_bytes);
+           gv_batch_lacks_room(table, worker, served->load,
+                               served->kv_bytes + served->prompt_bytes);
 }
 
 /* Keep a sample of `speed` if it is the fastest in its class. A few bytes behind a long history do

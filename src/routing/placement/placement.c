@@ -188,7 +188,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->is_checkable = load.own_bytes + load.remote_bytes == 0;
     reservation->beside_kv_bytes = load.own_kv_bytes + load.remote_kv_bytes;
     reservation->backlog_ms = gv_load_backlog_ms(placement->load, worker, query->now_ms);
-    reservation->dequeued_bytes = gv_load_dequeued_bytes(placement->load, worker);
+    reservation->dequeued_at_pick = gv_load_dequeued_bytes(placement->load, worker);
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
@@ -366,7 +366,7 @@ static void note_overtaken(const struct gv_placement *placement, struct gv_reser
     if (reservation->has_load && !reservation->has_output) {
         uint64_t ahead = reservation->decision.queued_bytes;
         uint64_t done = gv_load_dequeued_bytes(placement->load, reservation->decision.worker) -
-                        reservation->dequeued_bytes;
+                        reservation->dequeued_at_pick;
         reservation->overtaken_bytes = ahead > done ? ahead - done : 0;
         reservation->dequeued_bytes = done;
         reservation->has_output = true;

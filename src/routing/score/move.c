@@ -119,8 +119,7 @@ static struct gv_working_set working_set_after(const struct gv_scoring *scoring,
 static double score_turn(const struct gv_cost_job *job, struct gv_offer offer)
 {
     struct gv_service_time service = *offer.service;
-    service.crowd_ms = fmax(service.crowd_ms, service.token_ms * gv_service_usual.crowd_ms /
-                                                  gv_service_usual.token_ms);
+    service.crowd_ms = fmax(service.crowd_ms, gv_service_usual_crowd_ms(&service));
     offer.service = &service;
     return gv_score(job, &offer, NULL);
 }

@@ -38,6 +38,10 @@ struct gv_batch_limit {
 
 struct gv_batch_limit gv_batch_limit_of(const struct gv_load_table *table, uint32_t worker);
 
+/** Did a request lack a slot beside `others`, or memory for the `kv_bytes` of them all? */
+bool gv_batch_lacks_room(const struct gv_load_table *table, uint32_t worker, uint32_t others,
+                         uint64_t kv_bytes);
+
 /** Set what `source` says: the peers, the operator or the engine. 0: it says nothing. */
 void gv_batch_limit_set_prior(struct gv_load_table *table, uint32_t worker, enum gv_source source,
                               uint32_t requests);

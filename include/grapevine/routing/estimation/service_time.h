@@ -79,6 +79,12 @@ static inline double gv_service_token_ms(const struct gv_service_time *service, 
 #define GV_SERVICE_USUAL_ANSWER_TOKENS 256.0
 extern const struct gv_service_time gv_service_usual;
 
+/** The `crowd_ms` of a typical engine that has this one's `token_ms`. */
+static inline double gv_service_usual_crowd_ms(const struct gv_service_time *service)
+{
+    return service->token_ms * gv_service_usual.crowd_ms / gv_service_usual.token_ms;
+}
+
 /* Of one response; a larger value is an error. */
 #define GV_SERVICE_TOKENS_MAX (UINT32_C(1) << 20)
 #define GV_SERVICE_BESIDE_MAX 4096u

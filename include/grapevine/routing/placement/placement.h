@@ -126,18 +126,18 @@ struct gv_reservation {
     struct gv_recorded_prompt recorded;
     struct gv_provenance provenance; /* zeros unless gv_provenance_trace() has set it */
     uint64_t uncached_bytes;         /* counted as load until the first output */
-    uint64_t watched_bytes;   /* its part of gv_load.own_watched_bytes, until the first event */
-    uint64_t kv_bytes;        /* its part of gv_load.own_kv_bytes, from record to finish */
-    uint64_t beside_kv_bytes; /* KV memory of the worker's other requests at the pick */
-    uint64_t backlog_ms;      /* gv_load_backlog_ms() at the pick */
-    uint64_t dequeued_bytes;  /* gv_load_dequeued_bytes() at the pick; with `has_output`, its rise
-                                 since */
-    uint64_t overtaken_bytes; /* of decision.queued_bytes, those left at the first output */
-    uint64_t wall_ms;         /* the time of the pick */
-    uint32_t sent_stamp;      /* the stamp that gv_working_set_exclude() got for `kv_bytes` */
-    uint32_t counted_session; /* its entry in gv_swap_state.running_sessions; 0: it has none */
-    uint32_t extra_sequences; /* its part of gv_load.own_extra_sequences */
-    uint32_t loaded_model;    /* that gv_residency_take() has counted; 0: none */
+    uint64_t watched_bytes;    /* its part of gv_load.own_watched_bytes, until the first event */
+    uint64_t kv_bytes;         /* its part of gv_load.own_kv_bytes, from record to finish */
+    uint64_t beside_kv_bytes;  /* KV memory of the worker's other requests at the pick */
+    uint64_t backlog_ms;       /* gv_load_backlog_ms() at the pick */
+    uint64_t dequeued_at_pick; /* gv_load_dequeued_bytes() then */
+    uint64_t dequeued_bytes;   /* its rise until the first output */
+    uint64_t overtaken_bytes;  /* of decision.queued_bytes, those left at the first output */
+    uint64_t wall_ms;          /* the time of the pick */
+    uint32_t sent_stamp;       /* the stamp that gv_working_set_exclude() got for `kv_bytes` */
+    uint32_t counted_session;  /* its entry in gv_swap_state.running_sessions; 0: it has none */
+    uint32_t extra_sequences;  /* its part of gv_load.own_extra_sequences */
+    uint32_t loaded_model;     /* that gv_residency_take() has counted; 0: none */
     uint32_t leg;
     uint32_t rank, engine;
     uint32_t epoch;     /* of the breaker */

@@ -30,16 +30,6 @@ static bool is_loadable(const struct gv_plan *plan, const struct gv_decision *de
             (engine.has_full_attention && plan->answered_bytes == 0));
 }
 
-/* A wait for a slot or for memory is too uncertain to be subtracted. */
-static bool may_have_waited(struct gv_load_table *load, const struct gv_reservation *reservation,
-                            struct gv_load_belief estimate)
-{
-    const struct gv_decision *decision = &reservation->decision;
-    return decision->sequences >= gv_batch_limit_of(load, decision->worker).requests ||
-           (estimate.memory_bytes > 0 &&
-            reservation->beside_kv_bytes + reservation->kv_bytes > estimate.memory_bytes);
-}
-
 static struct sample sample_from_ttft(const struct gv_plan *plan,
                                       const struct gv_reservation *reservation,
                                       const struct gv_placement_answer *answer,
@@ -89,7 +79,10 @@ void gv_transfers_learn(const struct gv_placement *placement, const struct gv_pl
     if (answer->is_timed && estimate.has_prefill_speed) {
         sample = sample_from_ttft(plan, reservation, answer, estimate.service, bytes);
     }
-    if (sample.cost > store.cost && may_have_waited(placement->load, reservation, estimate)) {
+    /* A wait for a slot or for memory is too uncertain to be subtracted. */
+    if (sample.cost > store.cost &&
+        gv_batch_lacks_room(placement->load, decision->worker, decision->sequences,
+                            reservation->beside_kv_bytes + reservation->kv_bytes)) {
         sample.weight = 0;
     }
     bool may_raise_cost = is_loadable(plan, decision, engine);
