@@ -19,9 +19,7 @@ static void claim(struct waiter *waiter, enum gv_claim kind)
 
 static void hold_memory(struct gv_sender sender, uint32_t sessions)
 {
-    gv_queues_charge(queues, KEY, &sender, 1000);
-    gv_queues_charge_memory(queues, KEY, &sender,
-                            &(struct gv_hold){.held_bytes = sessions * SESSION_BYTES});
+    gv_queues_charge_prompt(queues, KEY, &sender, 1000, sessions * SESSION_BYTES);
     (void)advance(GV_NOTICE_RENEW_MS);
 }
 
@@ -126,8 +124,7 @@ static void a_start_below_its_share_is_not_deferred(void)
     hold_memory(waiters[0].queued.sender, 10);
     claim(&waiters[1], GV_CLAIM_START);
     CU_ASSERT(is_first(&waiters[1]));
-    gv_queues_charge_memory(queues, KEY, &waiters[1].queued.sender,
-                            &(struct gv_hold){.held_bytes = 6 * SESSION_BYTES});
+    gv_queues_charge_prompt(queues, KEY, &waiters[1].queued.sender, 0, 6 * SESSION_BYTES);
     (void)advance(GV_NOTICE_RENEW_MS);
     CU_ASSERT(is_first(&waiters[0]));
     end(waiters, 2);

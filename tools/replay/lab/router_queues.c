@@ -62,9 +62,8 @@ static uint32_t look(struct routed *request)
     if (engine == LAB_NONE) {
         gv_queues_leave(queues, queued, wall_ms);
     } else {
-        gv_queues_charge(queues, key_of(request), &queued->sender,
-                         missing_bytes_of(request) / BYTES_PER_TOKEN);
-        gv_queues_charge_memory(queues, key_of(request), &queued->sender, hold);
+        gv_queues_charge_prompt(queues, key_of(request), &queued->sender,
+                                missing_bytes_of(request) / BYTES_PER_TOKEN, hold->held_bytes);
         gv_queues_release(queues, queued, hold, wall_ms);
     }
     return engine;

@@ -25,8 +25,7 @@
  *     unless gv_placement_keeps_waiting(): gv_placement_pick(), for each leg
  *         not placed yet:  gv_queues_hold() and gv_queues_note_quote(); repeat after `again_ms`,
  *                          and when on_first is called
- *         placed:          gv_queues_charge() with its uncached tokens;
- *                          gv_queues_charge_memory(); gv_queues_release()
+ *         placed:          gv_queues_charge_prompt(); gv_queues_release()
  *         anything else:   gv_queues_leave()
  *     at the end of the answer: gv_queues_charge() with GV_QUEUE_OUTPUT_WEIGHT x its tokens
  *     if it ends without any answer: gv_queues_leave()
@@ -190,10 +189,10 @@ void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64
 void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
                       uint64_t tokens);
 
-/** Count the KV memory of a request that was placed for its sender. `hold` is as for
- * gv_queues_release(). */
-void gv_queues_charge_memory(struct gv_queues *queues, const char *key,
-                             const struct gv_sender *sender, const struct gv_hold *hold);
+/** The same for the uncached `tokens` of a request that was placed. It also counts the request's
+ * KV memory, which is gv_hold.held_bytes. */
+void gv_queues_charge_prompt(struct gv_queues *queues, const char *key,
+                             const struct gv_sender *sender, uint64_t tokens, uint32_t held_bytes);
 
 /** The requests that wait for `key` at all nodes, as a share of those that wait for any model of
  * `worker`. Above 0. */

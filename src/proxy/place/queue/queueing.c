@@ -61,15 +61,16 @@ static void init_queueing(struct gv_request *request)
 
 /* Count `tokens` as service to the request's tenant. Within a class, the queues prefer the tenant
  * that has had the least service for its weight. */
-static void charge(struct gv_request *request, uint64_t tokens)
+static void charge(struct gv_request *request, uint64_t tokens, uint32_t held_bytes)
 {
     struct gv_queueing *queueing = &request->queueing;
     struct gv_queues *queues = request->proxy->shared->queues;
     if (queueing->computes_nothing) {
         return;
     }
-    if (queues != NULL && tokens > 0) {
-        gv_queues_charge(queues, queueing->key, &queueing->queued.sender, tokens);
+    if (queues != NULL && tokens + held_bytes > 0) {
+        gv_queues_charge_prompt(queues, queueing->key, &queueing->queued.sender, tokens,
+                                held_bytes);
     }
     if (queueing->service != NULL) {
         gv_metric_add(queueing->service, tokens);
@@ -80,17 +81,11 @@ static void charge(struct gv_request *request, uint64_t tokens)
  * prompt: it is the prefill leg of a pair, or else the only leg. */
 static void charge_prompt(struct gv_request *request, const struct gv_hold *hold)
 {
-    struct gv_queueing *queueing = &request->queueing;
-    if (request->proxy->shared->queues != NULL) {
-        gv_queues_charge_memory(request->proxy->shared->queues, queueing->key,
-                                &queueing->queued.sender, hold);
-    }
     const struct gv_decision *decision = &request->legs[0].reservation.decision;
     double bytes = (double)(request->plan.text_bytes - decision->held_bytes);
-    if (bytes > 0) {
-        struct gv_load_table *load = request->proxy->shared->load;
-        charge(request, (uint64_t)(bytes / gv_load_belief(load, decision->worker).bytes_per_token));
-    }
+    double token_bytes =
+        gv_load_belief(request->proxy->shared->load, decision->worker).bytes_per_token;
+    charge(request, (uint64_t)(bytes / token_bytes), hold->held_bytes);
 }
 
 /* ---- the beginning and the end of a wait ---- */
@@ -555,7 +550,7 @@ void gv_queueing_finish(struct gv_request *request, bool is_unserved)
          * event of the stream counts as one token. */
         uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
         uint64_t tokens = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
-        charge(request, (tokens < UINT32_MAX ? tokens : UINT32_MAX) * GV_QUEUE_OUTPUT_WEIGHT);
+        charge(request, (tokens < UINT32_MAX ? tokens : UINT32_MAX) * GV_QUEUE_OUTPUT_WEIGHT, 0);
         if (is_unserved && request->queueing.queued.since_ms > 0) {
             leave_queue(request, NULL);
         }

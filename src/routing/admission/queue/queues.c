@@ -334,8 +334,8 @@ void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64
     gv_queues_release(queues, request, NULL, wall_ms);
 }
 
-static void charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
-                   uint64_t tokens, uint32_t held_bytes)
+void gv_queues_charge_prompt(struct gv_queues *queues, const char *key,
+                             const struct gv_sender *sender, uint64_t tokens, uint32_t held_bytes)
 {
     if (!has_any(queues)) {
         return;
@@ -351,13 +351,7 @@ static void charge(struct gv_queues *queues, const char *key, const struct gv_se
 void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
                       uint64_t tokens)
 {
-    charge(queues, key, sender, tokens, 0);
-}
-
-void gv_queues_charge_memory(struct gv_queues *queues, const char *key,
-                             const struct gv_sender *sender, const struct gv_hold *hold)
-{
-    charge(queues, key, sender, 0, hold->held_bytes);
+    gv_queues_charge_prompt(queues, key, sender, tokens, 0);
 }
 
 double gv_queues_share(struct gv_queues *queues, const char *key, const struct gv_worker *worker)
