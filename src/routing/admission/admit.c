@@ -179,15 +179,15 @@ static struct gv_quote quote_of(const struct gv_applicant *applicant, uint32_t c
 {
     const struct gv_policy_options *options = &applicant->policy->options;
     double speed = gv_applicant_speed(applicant, candidate);
-    double bytes = applicant->is_member ? 0 : gv_applicant_prefill_ms(applicant, candidate) * speed;
+    double own_ms = applicant->is_member ? 0 : gv_applicant_prefill_ms(applicant, candidate);
     double slots_lacking =
         (double)applicant->facts->load[candidate] + 1 - applicant->facts->slots[candidate];
-    double lead_ms = (bytes + (double)applicant->facts->queued_bytes[candidate]) / speed +
+    double lead_ms = own_ms + (double)applicant->facts->queued_bytes[candidate] / speed +
                      fmax(slots_lacking, 0) * batch_share_ms(applicant, candidate);
     return (struct gv_quote){
         .bytes = (uint32_t)fmin(swap_ms(applicant, candidate) * speed + 1, UINT32_MAX),
         .lead_ms = (uint32_t)fmin(lead_ms, GV_TTFT_TARGET_MAX_MS),
-        .prefill_ms = (uint32_t)fmin(bytes / speed, GV_TTFT_TARGET_MAX_MS),
+        .prefill_ms = (uint32_t)fmin(own_ms, GV_TTFT_TARGET_MAX_MS),
         .memory_bytes = (uint32_t)fmin(gv_applicant_bytes(applicant, candidate), UINT32_MAX),
         .cost_ms = cost_ms(applicant, candidate, swap_share(applicant)),
         .claim = claim_of(applicant),
@@ -273,7 +273,7 @@ static uint32_t held_bytes(const struct gv_applicant *applicant, uint32_t chosen
 /* Step 6. The head of the queue is swapped in if the credit covers its cost. It pays that also if
  * it has found room; see spend_credit() in fair_queue.c. The credit is there for the starts, so a
  * begun session neither uses it nor pays. */
-static void spend_credit(const struct gv_applicant *applicant, uint32_t chosen,
+static void apply_credit(const struct gv_applicant *applicant, uint32_t chosen,
                          struct gv_hold *hold)
 {
     const struct gv_queue_status *queue = applicant->queue;
@@ -318,7 +318,7 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
     bool must_move = check_budgets(&applicant, chosen, is_open, hold) == GOES_TO_OPEN;
     bool waits_for_slot = hold->reason == GV_HOLD_SLOTS;
     if (queue.position == GV_POSITION_FIRST && (queue.yields_slots || !applicant.is_member)) {
-        spend_credit(&applicant, chosen, hold);
+        apply_credit(&applicant, chosen, hold);
         /* A target, a stall and a start without room need an even load. Otherwise the policy's
          * choice is better, because an engine that overstates its size looks least crowded. It is
          * also quicker for an urgent request. */

@@ -324,8 +324,7 @@ static bool is_begun(const struct gv_applicant *applicant)
 {
     const struct gv_session_history *history = &applicant->history;
     return applicant->request->session.is_begun || applicant->queue->is_begun ||
-           (history->blocks > 0 && !history->is_document) ||
-           (applicant->request->answered_bytes > 0);
+           (history->blocks > 0 && !history->is_document) || applicant->request->answered_bytes > 0;
 }
 
 /* A session whose prompts were short may have passed the queue. It has not been admitted for good,
@@ -350,10 +349,10 @@ void gv_applicant_find_session(struct gv_applicant *applicant, uint32_t chosen, 
     double limit =
         fmin(gv_applicant_limit(applicant, applicant->home, applicant->home_set),
              has_long_backlog(applicant) ? (double)applicant->home_set.limit : (double)INFINITY);
-    /* A member's history should still be cached, and its working set is within the limit. The
-     * request's new tokens are not counted; GV_FILLED_SHARE leaves room for them. */
     applicant->is_below_share =
         gv_applicant_bytes(applicant, applicant->home) <= applicant->queue->spare_bytes;
+    /* A member's history should still be cached, and its working set is within the limit. The
+     * request's new tokens are not counted; GV_FILLED_SHARE leaves room for them. */
     applicant->is_member =
         applicant->history.is_expected &&
         ((double)applicant->home_set.blocks <= limit / sides || applicant->is_below_share);

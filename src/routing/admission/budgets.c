@@ -7,7 +7,7 @@
 
 /* A prompt is short if it takes at most SHORT_MS to prefill, and at most SHORT_SHARE of the limit.
  * At the example engine (admission.h) these are 8,000 and 5,000 tokens, so 5,000 tokens are
- * short. */
+ * short. While memory is short, GV_QUESTION_BYTES is a further bound. */
 #define SHORT_MS    500.0
 #define SHORT_SHARE (1.0 / 64)
 /* An engine gets this many requests more than it runs at a time. So it never idles between two

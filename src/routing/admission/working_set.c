@@ -153,8 +153,10 @@ void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, u
     while ((GV_SWAP_SLOTS - 1) << shift < span_s) {
         shift += 1;
     }
-    for (uint32_t i = 0; i < WIDTHS && !add_to_slot(state, (shift + i) % WIDTHS, stamp, blocks);
-         i++) {
+    for (uint32_t i = 0; i < WIDTHS; i++) {
+        if (add_to_slot(state, (shift + i) % WIDTHS, stamp, blocks)) {
+            break;
+        }
     }
     atomic_store_explicit(&state->reviewed_at, 0, memory_order_relaxed);
 }

@@ -141,15 +141,17 @@ static bool is_deferred(const struct gv_queued *request, uint64_t wall_ms)
 /* A deadline orders the starts of a flow, but puts none before a request that is not deferred. */
 static struct gv_queued *next_of(struct gv_queue_flow *flow, uint64_t wall_ms, enum gv_lane *lane)
 {
-    struct gv_list *link = gv_list_first(&flow->ready);
-    struct gv_queued *ready =
-        link != NULL ? GV_CONTAINER(link, struct gv_queued, ready_link) : NULL;
     struct gv_queued *next = gv_deadlines_next(flow, wall_ms, lane);
-    if (is_deferred(next, wall_ms) && (ready != NULL || !is_deferred(head_of(flow), wall_ms))) {
-        *lane = GV_LANE_UNTIMED;
-        return is_deferred(head_of(flow), wall_ms) ? ready : head_of(flow);
+    if (!is_deferred(next, wall_ms)) {
+        return next;
     }
-    return next;
+    bool may_head_go = next != head_of(flow) && !is_deferred(head_of(flow), wall_ms);
+    if (!may_head_go && gv_list_is_empty(&flow->ready)) {
+        return next;
+    }
+    *lane = GV_LANE_UNTIMED;
+    return may_head_go ? head_of(flow)
+                       : GV_CONTAINER(flow->ready.next, struct gv_queued, ready_link);
 }
 
 void gv_order_find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
