@@ -188,7 +188,8 @@ static uint64_t expected_wait_s(const struct gv_request *request)
  * for a minute. */
 static bool is_start(const struct gv_request *request)
 {
-    return !request->plan.session.is_begun;
+    return !request->plan.session.is_begun &&
+           request->queueing.queued.quote.claim != GV_CLAIM_BEGUN;
 }
 
 static uint64_t left_of(const struct gv_wait_limit *limit, uint64_t used_us)
