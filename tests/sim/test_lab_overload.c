@@ -4,6 +4,7 @@
  */
 #include "sim/lab_command.h"
 #include "support/suite.h"
+#include <stdlib.h>
 
 #define AGENTS                                                                                     \
     "--agents coding --look-ms 100 --growth-tokens 200-1800 --answer-tokens 50-350 --pause-s 1-5 " \
@@ -64,6 +65,55 @@ static void questions_pass_the_starts(void)
         GV_ASSERT_THAT(printed_number("chat_first_token_s_p50"), <, 2);
     }
     GV_ASSERT_THAT(quick_count, >=, 2);
+}
+
+/* Write twenty sessions of twelve turns. Every fourth calls a subagent, whose first prompt has
+ * 9,600 to 16,000 tokens. A block has 64 tokens. */
+static void write_trace(FILE *file, int first_blocks)
+{
+    for (int session = 0; session < 20; session++) {
+        for (int line = 0; line < (session % 4 == 0 ? 16 : 12); line++) {
+            bool is_subagent = session % 4 == 0 && line / 4 == 2;
+            int blocks = is_subagent ? 150 + 6 * session + 40 * (line % 4)
+                                     : first_blocks + 50 * session + 20 * line;
+            (void)fprintf(file,
+                          "{\"trace\":\"%d\",\"agent\":\"%s\",\"think_time\":3,\"in\":%d,"
+                          "\"out\":200,\"h\":[[%d,%d]]}\n",
+                          session, is_subagent ? "sub" : "", 64 * blocks, is_subagent ? 100000 : 1,
+                          blocks);
+        }
+    }
+}
+
+static void subagents_without_a_header_do_not_wait_behind_the_starts(void)
+{
+    static const char *const fleets[] = {"--engine moe --engines 1", "--engine dense --engines 4"};
+    for (int seed = 1; seed <= 4; seed++) {
+        char name[] = "/tmp/grapevine-subagents-XXXXXX";
+        FILE *file = fdopen(mkstemp(name), "w");
+        CU_ASSERT_PTR_NOT_NULL_FATAL(file);
+        write_trace(file, seed % 2 == 0 ? 2000 : 1500);
+        (void)fclose(file);
+        run("--fill 4 --sessions 100 --patience-s 300 --json --contenders prefix_cost",
+            "%s --agents %s --seed %d --routers %d", fleets[seed % 2], name, seed, seed);
+        (void)unlink(name);
+        GV_ASSERT_CONTAINS(printed, "\"finished\"");
+        GV_ASSERT_THAT(printed_number("longest_stall_s"), <=, STALL_MAX_S);
+        GV_ASSERT_THAT(printed_number("longest_start_s"), >, STALL_MAX_S);
+    }
+}
+
+/* Such a prefill stalls all eight ranks for a minute. With a share for each rank, or swaps that
+ * leave their cached history, half of the tokens miss and sessions fail. */
+static void long_sessions_at_ranks_are_not_swapped_all_the_time(void)
+{
+    const char *load = AGENTS "--engine ranks --engines 1 --first-tokens 20000-150000 "
+                              "--growth-tokens 2000-6000 --fill 2 --sessions 60 --patience-s 300";
+    for (int seed = 1; seed <= 2; seed++) {
+        run(load, "--seed %d", seed);
+        GV_ASSERT_CONTAINS(printed, "\"finished\"");
+        GV_ASSERT_THAT(printed_number("hit_rate"), >=, 0.6);
+    }
 }
 
 static void no_task_fails_at_ranks(void)
@@ -140,7 +190,10 @@ static void sessions_that_begin_short_are_not_admitted_for_good(void)
 }
 
 GV_SUITE("sim/lab_overload", GV_CASE(overload_delays_starts_and_every_task_is_finished),
-         GV_CASE(questions_pass_the_starts), GV_CASE(no_task_fails_at_ranks),
+         GV_CASE(questions_pass_the_starts),
+         GV_CASE(subagents_without_a_header_do_not_wait_behind_the_starts),
+         GV_CASE(long_sessions_at_ranks_are_not_swapped_all_the_time),
+         GV_CASE(no_task_fails_at_ranks),
          GV_CASE(a_flood_of_bulk_leaves_higher_classes_their_hits_and_pace),
          GV_CASE(bulk_alone_has_the_whole_fleet),
          GV_CASE(a_tenant_below_its_share_or_a_higher_class_begins_at_once),

@@ -67,9 +67,9 @@ static bool mark_candidates_with_room(const struct gv_applicant *applicant, uint
 }
 
 /* Mark in `is_open` the one candidate at which a session without room does least harm. It waits
- * there for the prompts ahead of it, and what exceeds the limit is prefilled again later. The score
- * sees only the former, so its choice makes the TTFT of swapped sessions uneven, and they miss
- * tight targets. */
+ * there for its own prefill and that ahead of it, and what exceeds the limit is prefilled again
+ * later. The score sees only the former, so its choice makes the TTFT of swapped sessions uneven,
+ * and they miss tight targets. */
 static void mark_least_crowded(const struct gv_applicant *applicant, uint32_t chosen, bool *is_open)
 {
     uint32_t best = chosen;
@@ -78,8 +78,9 @@ static void mark_least_crowded(const struct gv_applicant *applicant, uint32_t ch
         struct gv_working_set set = gv_applicant_working_set(applicant, i);
         double excess_bytes =
             ((double)set.blocks - (double)set.limit) * applicant->swapper.block_bytes;
-        double bytes = (double)applicant->facts->queued_bytes[i] +
-                       gv_applicant_bytes(applicant, i) + excess_bytes;
+        double uncached_bytes =
+            (double)applicant->request->prompt_bytes - (double)applicant->facts->held_bytes[i];
+        double bytes = (double)applicant->facts->queued_bytes[i] + uncached_bytes + excess_bytes;
         if (bytes < least_bytes && is_acceptable_alternative(applicant, i, chosen)) {
             least_bytes = bytes;
             best = i;
@@ -112,12 +113,24 @@ static double workers_serving_queue(const struct gv_applicant *applicant, uint32
     return workers;
 }
 
+/* No start counts as shorter than GV_QUESTION_BYTES. Otherwise a few tiny requests would lower the
+ * mean of the starts so far that no subagent is small beside it. */
+static uint32_t start_bytes(const struct gv_applicant *applicant)
+{
+    double bytes = fmax(gv_applicant_bytes(applicant, applicant->home), GV_QUESTION_BYTES);
+    return applicant->is_begun ? 0 : (uint32_t)fmin(bytes, UINT32_MAX);
+}
+
+/* A subagent without a session header looks like a start, and its parent stalls while it waits. But
+ * its first prompt is far smaller than most, so all such starts count as begun. */
 static enum gv_claim claim_of(const struct gv_applicant *applicant)
 {
     if (!applicant->is_memory_short || applicant->is_member || gv_applicant_rotates(applicant)) {
         return GV_CLAIM_TURN;
     }
-    return applicant->is_begun && !applicant->is_outranked ? GV_CLAIM_BEGUN : GV_CLAIM_START;
+    bool goes_first =
+        applicant->is_begun || start_bytes(applicant) <= applicant->queue->small_bytes;
+    return goes_first && !applicant->is_outranked ? GV_CLAIM_BEGUN : GV_CLAIM_START;
 }
 
 /* The share of the time in which an engine runs no request of a class above bulk, and so can
@@ -133,12 +146,17 @@ static double spare_share(const struct gv_applicant *applicant, uint32_t candida
 
 /* The fraction of the engines' time that swaps may take. A queue for slots or prefill time saves
  * the engines no work, so it moves at the usual share. A TTFT target raises the share to the one
- * that it needs (pacing.h). */
-static double swap_share(const struct gv_applicant *applicant)
+ * that it needs (pacing.h).
+ *
+ * The ranks of an engine may step together, so that a prefill at one stalls all. They therefore
+ * divide the least share among them. */
+static double swap_share(const struct gv_applicant *applicant, uint32_t candidate)
 {
     const struct gv_policy_options *options = &applicant->policy->options;
     bool is_least = applicant->is_memory_short && !applicant->is_member && !options->is_share_fixed;
-    return fmax(is_least ? LEAST_SHARE : options->swap_share, applicant->queue->pace.share);
+    uint32_t worker = applicant->facts->index[candidate];
+    double ranks = fmax(gv_load_belief(applicant->swapper.load, worker).engine_ranks, 1);
+    return fmax(is_least ? LEAST_SHARE / ranks : options->swap_share, applicant->queue->pace.share);
 }
 
 /* The prefill time for which a request counts in its queue. A suspended history counts even while
@@ -189,7 +207,8 @@ static struct gv_quote quote_of(const struct gv_applicant *applicant, uint32_t c
         .lead_ms = (uint32_t)fmin(lead_ms, GV_TTFT_TARGET_MAX_MS),
         .prefill_ms = (uint32_t)fmin(own_ms, GV_TTFT_TARGET_MAX_MS),
         .memory_bytes = (uint32_t)fmin(gv_applicant_bytes(applicant, candidate), UINT32_MAX),
-        .cost_ms = cost_ms(applicant, candidate, swap_share(applicant)),
+        .start_bytes = start_bytes(applicant),
+        .cost_ms = cost_ms(applicant, candidate, swap_share(applicant, candidate)),
         .claim = claim_of(applicant),
         .fleet_bytes = GV_FILLED_SHARE * (double)applicant->home_set.limit *
                        applicant->swapper.block_bytes * applicant->request->eligible_count,
@@ -278,7 +297,7 @@ static void apply_credit(const struct gv_applicant *applicant, uint32_t chosen,
 {
     const struct gv_queue_status *queue = applicant->queue;
     bool is_begun = claim_of(applicant) == GV_CLAIM_BEGUN;
-    hold->cost_ms = is_begun ? 0 : cost_ms(applicant, chosen, swap_share(applicant));
+    hold->cost_ms = is_begun ? 0 : cost_ms(applicant, chosen, swap_share(applicant, chosen));
     hold->is_forced =
         hold->reason != GV_HOLD_NONE && queue->credit_ms >= (is_begun ? UINT64_MAX : hold->cost_ms);
     if (hold->reason == GV_HOLD_NONE && queue->higher_tokens > 0 && !applicant->is_member) {

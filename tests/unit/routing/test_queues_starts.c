@@ -1,6 +1,8 @@
 /* test_queues_starts.c - starts wait behind sessions that have begun, and memory goes by shares. */
 #include "queues_fixture.h"
 
+#include "grapevine/base/prng.h"
+
 constexpr uint32_t PREFILL_MS = 10000;
 constexpr uint32_t COST_MS = 300000;
 constexpr uint32_t SESSION_BYTES = 1000;
@@ -91,6 +93,39 @@ static void a_start_yields_to_a_younger_request_only_at_a_node_that_defers(void)
     }
 }
 
+/* Queue 1,000 starts, of which the share `short_share` are `ratio` times shorter than the others.
+ * Returns the share of them all that were small. */
+static double small_share(double short_share, uint32_t ratio, uint64_t seed)
+{
+    struct waiter oldest = waiter_of(0, GV_PRIORITY_DEFAULT);
+    struct gv_prng prng;
+    uint32_t count = 0;
+    gv_prng_init(&prng, seed);
+    begin();
+    hold(&oldest);
+    for (int i = 0; i < 1000; i++) {
+        struct waiter start = waiter_of(0, GV_PRIORITY_DEFAULT);
+        struct gv_quote quote = quote_of(PREFILL_MS, true);
+        quote.start_bytes = 1000000 / (gv_prng_unit(&prng) < short_share ? ratio : 1);
+        count += quote.start_bytes <= status_of(&start).small_bytes;
+        hold(&start);
+        gv_queues_note_quote(queues, &start.queued, &quote);
+        gv_queues_leave(queues, &start.queued, wall_ms);
+    }
+    end(&oldest, 1);
+    return count / 1000.0;
+}
+
+static void few_starts_are_small_whatever_their_sizes(void)
+{
+    for (uint32_t percent = 0; percent <= 100; percent += 5) {
+        CU_ASSERT_EQUAL(small_share(percent / 100.0, 2, percent), 0);
+        GV_ASSERT_THAT(small_share(percent / 100.0, 10, percent), <=, 0.4);
+        GV_ASSERT_THAT(small_share(percent / 100.0, 30, percent), <=, 0.4);
+    }
+    GV_ASSERT_BETWEEN(small_share(0.1, 10, 1), 0.07, 0.13);
+}
+
 static double spare_sessions(struct gv_sender sender)
 {
     return status_of(&(struct waiter){.queued.sender = sender}).spare_bytes / SESSION_BYTES;
@@ -147,6 +182,7 @@ GV_SUITE("routing/queues_starts",
          GV_CASE(credit_is_not_saved_up_for_several_starts),
          GV_CASE(a_stall_ends_in_time_unless_that_takes_too_much_of_the_engines),
          GV_CASE(a_start_yields_to_a_younger_request_only_at_a_node_that_defers),
+         GV_CASE(few_starts_are_small_whatever_their_sizes),
          GV_CASE(memory_goes_by_class_and_then_by_weight),
          GV_CASE(a_start_below_its_share_is_not_deferred),
          GV_CASE(bulk_is_outranked_until_a_queue_shows_that_it_is_alone))

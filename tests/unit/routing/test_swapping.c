@@ -113,6 +113,24 @@ static void with_a_target_it_goes_to_the_least_crowded_worker(void)
 
 /* ---- sessions that return ---- */
 
+/* The other worker is less crowded, but by less than the prefill that a move would take. */
+static void a_session_is_swapped_in_where_its_history_is_still_cached(void)
+{
+    for (uint32_t home = 0; home < 2; home++) {
+        begin_filled(2, CAPACITY - SESSION / 2);
+        give(home, 21, SESSION / 2);
+        struct gv_queue_status queue_status = first;
+        queue_status.credit_ms = UINT64_MAX;
+        queue_status.pace.share = 0.5;
+        CU_ASSERT_EQUAL(
+            pick_as(prepare(&turns[0], home + 1, SESSION + 1, SESSION), queue_status, true),
+            GV_HOLD_NONE);
+        CU_ASSERT(turns[0].reservation.decision.hold.is_forced);
+        CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, home);
+        close_node(&node);
+    }
+}
+
 static void a_session_is_suspended_only_while_the_set_exceeds_its_limit(void)
 {
     for (uint32_t excess = 0; excess <= 1; excess++) {
@@ -367,6 +385,7 @@ GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself)
          GV_CASE(sessions_leave_the_set_after_the_horizon_and_then_any_size_fits),
          GV_CASE(the_first_goes_without_room_when_its_prefill_is_the_share_of_its_credit),
          GV_CASE(with_a_target_it_goes_to_the_least_crowded_worker),
+         GV_CASE(a_session_is_swapped_in_where_its_history_is_still_cached),
          GV_CASE(a_session_is_suspended_only_while_the_set_exceeds_its_limit),
          GV_CASE(a_suspended_session_counts_no_more_until_it_comes_back),
          GV_CASE(a_session_that_moves_leaves_the_set_of_its_old_worker),

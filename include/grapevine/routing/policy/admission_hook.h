@@ -55,6 +55,7 @@ struct gv_queue_status {
     uint64_t credit_ms;   /* if FIRST: the credit that the queue has earned; see gv_hold.cost_ms */
     struct gv_pace pace;  /* unless `keeps_waiting` */
     double spare_bytes;   /* of KV memory, by which its flow is below its share */
+    double small_bytes;   /* a start of up to this many is far smaller than the others */
     double higher_tokens; /* if it is bulk: the recent service of the classes above it */
     bool is_outranked;    /* it is bulk, and those classes may need the memory */
     bool is_begun;        /* it has claimed as a begun session before */
@@ -103,6 +104,7 @@ struct gv_quote {
     uint32_t lead_ms;      /* from its release until its first token */
     uint32_t prefill_ms;   /* the part of that time which its own prompt takes */
     uint32_t memory_bytes; /* that it would add to a working set */
+    uint32_t start_bytes;  /* by which it is compared with other starts; 0: it has begun */
     uint32_t cost_ms;      /* the credit with which it goes without room */
     enum gv_claim claim;
     double fleet_bytes;  /* that sessions may fill at all workers together */

@@ -12,11 +12,12 @@
 /* A queue's credit is the time since its `due_ms`, and each release moves that forward by its cost.
  * While `due_ms` is in the future, the queue is in debt. Requests that found room add debt only up
  * to this share of the longest wait. */
-#define DEBT_SHARE       0.25
-#define DUE_AHEAD_MAX_MS 600000u /* the largest debt; more can only come from a wrong clock */
-#define STALL_SHARE      0.2     /* of the engines' time, for the swaps that end stalls */
-#define STALL_BURST      2       /* such swaps that may exceed it */
-#define QUOTE_SAMPLES    8u      /* the requests over which quotes are averaged */
+#define DEBT_SHARE        0.25
+#define DUE_AHEAD_MAX_MS  600000u /* the largest debt; more can only come from a wrong clock */
+#define STALL_SHARE       0.2     /* of the engines' time, for the swaps that end stalls */
+#define STALL_BURST       2       /* such swaps that may exceed it */
+#define QUOTE_SAMPLES     8u      /* the requests over which quotes are averaged */
+#define SMALL_START_SHARE 0.4     /* see gv_fair_queue_small_bytes() */
 
 double gv_fair_queue_length(const struct gv_fair_queue *queue)
 {
@@ -122,6 +123,11 @@ void gv_fair_queue_note_quote(struct gv_queued *request, const struct gv_quote *
         queue->mean_lead_ms = gv_decay_mean(queue->mean_lead_ms, quote->lead_ms, count);
         queue->mean_prefill_ms = gv_decay_mean(queue->mean_prefill_ms, quote->prefill_ms, count);
     }
+    if (request->quote.bytes == 0 && quote->start_bytes > 0) {
+        uint32_t count = queue->mean_inverse_start > 0 ? 2 * QUOTE_SAMPLES : 1;
+        queue->mean_inverse_start =
+            gv_decay_mean(queue->mean_inverse_start, 1.0 / quote->start_bytes, count);
+    }
     bool has_changed = quote->claim != request->quote.claim;
     replace_quote(request, quote);
     queue->quote = *quote;
@@ -129,6 +135,14 @@ void gv_fair_queue_note_quote(struct gv_queued *request, const struct gv_quote *
         gv_order_insert(request);
         gv_order_find_first(queue, queue->busy_ms);
     }
+}
+
+/* Whatever the sizes, at most a share s of them can be below s times their harmonic mean (Markov's
+ * inequality). So most starts are never small, and none is if all are alike. If a fifth have 10,000
+ * tokens and the others 100,000, that mean is 36,000, and up to 14,000 are small. */
+double gv_fair_queue_small_bytes(const struct gv_fair_queue *queue)
+{
+    return queue->mean_inverse_start > 0 ? SMALL_START_SHARE / queue->mean_inverse_start : 0;
 }
 
 /* If each of the sessions that wait is swapped in after the same time, their prefill takes the

@@ -37,6 +37,9 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
 
 void gv_fair_queue_note_quote(struct gv_queued *request, const struct gv_quote *quote);
 
+/** See gv_queue_status.small_bytes; 0: no start has been queued. */
+double gv_fair_queue_small_bytes(const struct gv_fair_queue *queue);
+
 /** Has the request begun, and waited so long that it is swapped in whatever its position? */
 bool gv_fair_queue_is_stalled(const struct gv_queued *request, uint64_t wall_ms);
 

@@ -63,6 +63,7 @@ struct gv_fair_queue {
     bool has_service;         /* a flow was charged since the last notice */
     struct gv_quote quote;    /* the latest of any request here */
     double mean_lead_ms, mean_prefill_ms; /* of the first quotes of recent requests */
+    double mean_inverse_start;            /* the same of 1 / gv_quote.start_bytes */
     struct gv_pacing pacing;              /* for the flows that wait at this node */
 };
 

@@ -225,6 +225,7 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
     status.is_overflowing = queue != NULL && !status.keeps_waiting && has_diverted(queues, key);
     if (queue != NULL) {
         const struct gv_flows *flows = &queue->flows;
+        status.small_bytes = gv_fair_queue_small_bytes(queue);
         status.has_urgent = gv_flows_tokens_above(flows, GV_PRIORITY_DEFAULT) > 0;
         status.higher_tokens =
             status.is_outranked ? gv_flows_tokens_above(flows, GV_PRIORITY_BULK) : 0;
