@@ -127,8 +127,8 @@ struct gv_queued {
     struct gv_queue_flow *flow; /* borrowed; NULL: it does not wait */
     uint64_t since_ms; /* when it, or its client's earlier try, began to wait; orders a flow */
     enum gv_hold_reason reason;   /* why it was last held */
-    struct gv_list deadline_link; /* while it goes by its deadline */
     uint32_t target_ms;           /* the one of its targets that orders it; 0: it has none */
+    struct gv_list deadline_link; /* while it goes by its deadline */
     struct gv_list ready_link;    /* unless it claims as a start; see order.h */
     struct gv_quote quote;        /* its last one */
 };
