@@ -13,7 +13,8 @@
 #include <string.h>
 
 #define TICK_MS      100u
-#define FULL_TICK_MS 20u /* while workers wait for their turn, e.g. all of them after the start */
+#define FULL_TICK_MS 20u  /* while workers wait for their turn, e.g. all of them after the start */
+#define TRIM_SWEEPS  300u /* between two calls of gv_registry_trim() */
 
 /* ---- one check ---- */
 
@@ -172,6 +173,9 @@ static void on_tick(void *owner)
     gv_endpoints_shrink(probe->endpoints, view);
     gv_probe_release_former_views(probe);
     gv_registry_release(registry, view);
+    if (probe->sweep % TRIM_SWEEPS == 0) {
+        gv_registry_trim(registry);
+    }
 }
 
 void gv_probe_wake(struct gv_probe *probe)

@@ -2,8 +2,8 @@
  * registry.h - all workers that this node knows, as an immutable snapshot.
  *
  * Writers (health checks, admin API, mesh) change the registry with its lock held, and each change
- * creates a new view. Readers take a reference to the current view; they wait for a writer at most
- * for as long as it changes one worker. A view is sorted by URL, so the order is the same on all
+ * is a new version. Readers take a reference to the current view, which is made when the first of
+ * them asks, by copying what has changed. A view is sorted by URL, so the order is the same on all
  * nodes. Any thread.
  */
 #ifndef GV_ROUTING_REGISTRY_H
@@ -73,6 +73,12 @@ void gv_registry_release(struct gv_registry *registry, const struct gv_registry_
 
 /** The version of the current view. Loops compare it to see whether they need a new view. */
 uint64_t gv_registry_version(const struct gv_registry *registry);
+
+/** Free the memory for views that was not needed since the last call. Call it now and then. */
+void gv_registry_trim(struct gv_registry *registry);
+
+/** How often a worker was copied into a view. This is nearly all the work that changes cause. */
+uint64_t gv_registry_copy_count(struct gv_registry *registry);
 
 /**
  * Get the index of `url`, or assign one. The worker need not be in the registry, because an

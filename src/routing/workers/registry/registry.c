@@ -1,8 +1,9 @@
 /*
  * registry.c - the workers that this node knows: changes under a lock, and views for readers.
  *
- * snapshot.h makes the views and view.h searches them, worker_indexes.h assigns the indexes,
- * model_list.h has the names of models, and rank_list.h the ranks.
+ * worker_table.h has the workers, snapshot.h makes the views and view.c searches them,
+ * worker_indexes.h assigns the indexes, model_list.h has the names of models, and rank_list.h the
+ * ranks.
  */
 #include "grapevine/routing/workers/registry.h"
 
@@ -14,13 +15,13 @@
 #include "routing/workers/registry/model_list.h"
 #include "routing/workers/registry/rank_list.h"
 #include "routing/workers/registry/snapshot.h"
-#include "routing/workers/registry/view.h"
 #include "routing/workers/registry/worker_indexes.h"
 #include <stdatomic.h>
 
 struct gv_registry {
     struct gv_mutex lock;         /* guards everything except `version` and `departed` */
     struct gv_mutex reclaim_lock; /* see gv_registry_begin_reclaim(); taken before `lock` */
+    struct gv_worker_table table;
     struct gv_registry_snapshots snapshots;
     struct gv_worker_indexes indexes;
     struct gv_list watches;
@@ -41,7 +42,8 @@ enum gv_err gv_registry_new(struct gv_registry **registry)
         gv_mem_free(GV_MEM_REGISTRY, made);
         return err;
     }
-    atomic_store(&made->version, made->snapshots.current->view.version);
+    gv_worker_table_init(&made->table);
+    atomic_store(&made->version, made->table.head.version);
     gv_mutex_init(&made->lock);
     gv_mutex_init(&made->reclaim_lock);
     gv_list_init(&made->watches);
@@ -57,6 +59,7 @@ void gv_registry_free(struct gv_registry *registry)
     }
     gv_departed_models_free(registry->departed);
     gv_snapshots_deinit(&registry->snapshots);
+    gv_worker_table_deinit(&registry->table);
     gv_worker_indexes_deinit(&registry->indexes);
     gv_mutex_deinit(&registry->reclaim_lock);
     gv_mutex_deinit(&registry->lock);
@@ -83,8 +86,8 @@ void gv_registry_unwatch(struct gv_registry *registry, struct gv_registry_watch 
 const struct gv_registry_view *gv_registry_acquire(struct gv_registry *registry)
 {
     gv_mutex_lock(&registry->lock);
-    struct gv_registry_snapshot *current = registry->snapshots.current;
-    current->references += 1;
+    struct gv_registry_snapshot *current =
+        gv_snapshots_acquire(&registry->snapshots, &registry->table);
     gv_mutex_unlock(&registry->lock);
     return &current->view;
 }
@@ -99,6 +102,21 @@ void gv_registry_release(struct gv_registry *registry, const struct gv_registry_
 uint64_t gv_registry_version(const struct gv_registry *registry)
 {
     return atomic_load(&registry->version);
+}
+
+void gv_registry_trim(struct gv_registry *registry)
+{
+    gv_mutex_lock(&registry->lock);
+    gv_snapshots_trim(&registry->snapshots, registry->table.head.version);
+    gv_mutex_unlock(&registry->lock);
+}
+
+uint64_t gv_registry_copy_count(struct gv_registry *registry)
+{
+    gv_mutex_lock(&registry->lock);
+    uint64_t count = registry->snapshots.copy_count;
+    gv_mutex_unlock(&registry->lock);
+    return count;
 }
 
 /* ---- indexes ---- */
@@ -137,7 +155,7 @@ bool gv_registry_free_index(struct gv_registry *registry, uint32_t index)
 {
     gv_mutex_lock(&registry->lock);
     const char *url = gv_worker_indexes_url(&registry->indexes, index);
-    bool is_idle = url != NULL && !gv_view_uses(&registry->snapshots.current->view, url, index);
+    bool is_idle = url != NULL && !gv_worker_table_uses(&registry->table, url, index);
     if (is_idle) {
         gv_worker_indexes_remove(&registry->indexes, index);
     }
@@ -193,27 +211,46 @@ static void note_new_models(struct gv_registry *registry, const struct gv_worker
 /* ---- changes ---- */
 
 /* Count a worker that is ready, or (`sign` is -1) do so no more. */
-static void count_ready(struct gv_registry_snapshot *next, const struct gv_worker *worker, int sign)
+static void count_ready(struct gv_registry *registry, const struct gv_worker *worker, int sign)
 {
     if (worker->state == GV_WORKER_READY) {
-        next->view.ready_count[worker->pool] += (uint32_t)sign;
+        registry->table.head.ready_count[worker->pool] += (uint32_t)sign;
     }
 }
 
-static void add_model_bits(struct gv_registry_snapshot *next, const struct gv_worker *worker)
+static void add_model_bits(struct gv_registry *registry, const struct gv_worker *worker)
 {
+    uint64_t *bits = &registry->table.head.model_bits[worker->pool];
     for (uint32_t i = 0; i < worker->model_count; i++) {
-        next->view.model_bits[worker->pool] |= gv_registry_model_bit(worker->model_hashes[i]);
+        *bits |= gv_registry_model_bit(worker->model_hashes[i]);
     }
 }
 
-/* End the change that gv_snapshots_change() or a sister began. The lock is held. */
-static void publish(struct gv_registry *registry, struct gv_registry_snapshot *next)
+/* Begin a change that adds no worker. The lock is held. */
+static enum gv_err begin(struct gv_registry *registry)
 {
-    uint64_t version = gv_snapshots_publish(&registry->snapshots, next);
+    return gv_snapshots_reserve(&registry->snapshots, registry->table.head.count);
+}
+
+/* Begin to change the worker at `url`. The lock is held. */
+static enum gv_err begin_change(struct gv_registry *registry, struct gv_slice url,
+                                struct gv_worker **worker)
+{
+    *worker = gv_worker_table_find(&registry->table, url);
+    enum gv_err err = *worker != NULL ? begin(registry) : GV_ENOTFOUND;
+    if (err == GV_OK) {
+        gv_worker_table_touch(&registry->table, *worker);
+    }
+    return err;
+}
+
+/* End a change. The lock is held. */
+static void publish(struct gv_registry *registry)
+{
+    registry->table.head.version += 1;
     /* A loop enables its watch and then reads the version, while this thread does the reverse. Only
      * sequential consistency ensures that one of them sees what the other has stored. */
-    atomic_store(&registry->version, version);
+    atomic_store(&registry->version, registry->table.head.version);
     GV_LIST_EACH(&registry->watches, at, following)
     {
         struct gv_registry_watch *watch = GV_CONTAINER(at, struct gv_registry_watch, link);
@@ -221,40 +258,32 @@ static void publish(struct gv_registry *registry, struct gv_registry_snapshot *n
     }
 }
 
-/* As publish(), after a change to `worker`. Its ranks are copies of it, so they are made anew. */
-static void publish_worker(struct gv_registry *registry, struct gv_registry_snapshot *next,
-                           struct gv_worker *worker)
+static enum gv_err renew_ranks(struct gv_registry *registry, struct gv_worker *worker,
+                               uint32_t count)
 {
-    enum gv_err ignored = gv_rank_list_renew(worker, worker->rank_count, &registry->indexes);
-    (void)ignored; /* Its health check sees that they are gone, and sets them again. */
-    publish(registry, next);
+    registry->table.rank_count -= worker->rank_count;
+    enum gv_err err = gv_rank_list_renew(worker, count, &registry->indexes);
+    registry->table.rank_count += worker->rank_count;
+    return err;
 }
 
-/* Begin to change the worker at `url`. The lock is held. */
-static enum gv_err begin_change(struct gv_registry *registry, struct gv_slice url,
-                                struct gv_registry_snapshot **next, struct gv_worker **worker)
+/* As publish(), after a change to `worker`. Its ranks are copies of it, so they are made anew. */
+static void publish_worker(struct gv_registry *registry, struct gv_worker *worker)
 {
-    bool found;
-    uint32_t place = gv_view_place_of(&registry->snapshots.current->view, url, &found);
-    if (!found) {
-        return GV_ENOTFOUND;
-    }
-    enum gv_err err = gv_snapshots_change(&registry->snapshots, place, next);
-    if (err == GV_OK) {
-        *worker = &(*next)->workers[place];
-    }
-    return err;
+    enum gv_err ignored = renew_ranks(registry, worker, worker->rank_count);
+    (void)ignored; /* Its health check sees that they are gone, and sets them again. */
+    publish(registry);
 }
 
 /* Get a list of these names: that of the worker at `place` or of a neighbour when it is equal, else
  * a new one. Engines of one service mostly list the same models. */
-static enum gv_err share_models(const struct gv_registry_view *view, uint32_t place,
+static enum gv_err share_models(const struct gv_worker_table *table, uint32_t place,
                                 const char *const *names, uint32_t count,
                                 struct gv_model_list **list)
 {
     uint32_t first = place > 0 ? place - 1 : 0;
-    for (uint32_t i = first; i < view->count && i <= place + 1; i++) {
-        struct gv_model_list *known = gv_model_list_of(&view->workers[i]);
+    for (uint32_t i = first; i < table->head.count && i <= place + 1; i++) {
+        struct gv_model_list *known = gv_model_list_of(&table->entries[i]->worker);
         if (known != NULL && gv_model_list_equals(known, names, count)) {
             *list = gv_model_list_take(known);
             return GV_OK;
@@ -301,13 +330,16 @@ static void keep_learnt(struct gv_worker *worker, const struct gv_worker *old)
 static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *worker,
                           uint32_t place, bool found, struct gv_model_list *models)
 {
-    struct gv_registry_snapshot *next;
-    enum gv_err err = found ? gv_snapshots_change(&registry->snapshots, place, &next)
-                            : gv_snapshots_insert(&registry->snapshots, place, &next);
+    struct gv_worker_table *table = &registry->table;
+    enum gv_err err = gv_snapshots_reserve(&registry->snapshots, table->head.count + !found);
+    if (err == GV_OK && !found) {
+        err = gv_worker_table_insert(table, place);
+    }
     if (err != GV_OK) {
         return err;
     }
-    struct gv_worker *at = &next->workers[place];
+    struct gv_worker *at = &table->entries[place]->worker;
+    gv_worker_table_touch(table, at);
     struct gv_worker old = *at;
     *at = *worker;
     at->ranks = old.ranks;
@@ -315,7 +347,7 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
     at->rank_routing = old.rank_routing;
     at->rank_apis = old.rank_apis;
     if (found) {
-        count_ready(next, &old, -1);
+        count_ready(registry, &old, -1);
     }
     /* After draining, another engine may be behind the URL. */
     bool continues =
@@ -331,9 +363,9 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
         gv_model_list_give(gv_model_list_of(&old));
     }
     gv_worker_identify(at);
-    count_ready(next, at, 1);
-    add_model_bits(next, at);
-    publish_worker(registry, next, at);
+    count_ready(registry, at, 1);
+    add_model_bits(registry, at);
+    publish_worker(registry, at);
     return GV_OK;
 }
 
@@ -349,11 +381,11 @@ static enum gv_err put(struct gv_registry *registry, const struct gv_worker *wor
     if (err != GV_OK) {
         return err;
     }
-    const struct gv_registry_view *view = &registry->snapshots.current->view;
+    const struct gv_worker_table *table = &registry->table;
     bool found;
-    uint32_t place = gv_view_place_of(view, url, &found);
+    uint32_t place = gv_worker_table_place_of(table, url, &found);
     struct gv_model_list *models;
-    err = share_models(view, place, worker->models, worker->model_count, &models);
+    err = share_models(table, place, worker->models, worker->model_count, &models);
     if (err == GV_OK) {
         err = put_at(registry, &indexed, place, found, models);
         if (err != GV_OK) {
@@ -380,25 +412,24 @@ enum gv_err gv_registry_set_state(struct gv_registry *registry, struct gv_slice 
                                   enum gv_worker_state state, const char *reason, uint64_t wall_ms)
 {
     GV_ASSERT(state < GV_WORKER_STATE_COUNT);
-    struct gv_registry_snapshot *next;
     struct gv_worker *worker;
     gv_mutex_lock(&registry->lock);
-    const struct gv_worker *known = gv_registry_find(&registry->snapshots.current->view, url);
+    const struct gv_worker *known = gv_worker_table_find(&registry->table, url);
     bool is_late =
         known != NULL && known->state == GV_WORKER_DRAINING && state != GV_WORKER_DRAINING;
-    enum gv_err err = is_late ? GV_ESTALE : begin_change(registry, url, &next, &worker);
+    enum gv_err err = is_late ? GV_ESTALE : begin_change(registry, url, &worker);
     if (err == GV_OK) {
         if (state != GV_WORKER_READY) {
             worker->ready_since_ms = 0;
         } else if (worker->state != GV_WORKER_READY) {
             worker->ready_since_ms = wall_ms;
         }
-        count_ready(next, worker, -1);
+        count_ready(registry, worker, -1);
         worker->state = state;
-        count_ready(next, worker, 1);
+        count_ready(registry, worker, 1);
         gv_slice_copy_text(gv_slice_text(reason != NULL ? reason : ""), worker->reason,
                            sizeof worker->reason);
-        publish_worker(registry, next, worker);
+        publish_worker(registry, worker);
     }
     gv_mutex_unlock(&registry->lock);
     return err;
@@ -408,23 +439,22 @@ enum gv_err gv_registry_set_state(struct gv_registry *registry, struct gv_slice 
 static enum gv_err set_models(struct gv_registry *registry, struct gv_slice url,
                               const char *const *names, uint32_t count)
 {
-    const struct gv_registry_view *view = &registry->snapshots.current->view;
+    const struct gv_worker_table *table = &registry->table;
     bool found;
-    uint32_t place = gv_view_place_of(view, url, &found);
+    uint32_t place = gv_worker_table_place_of(table, url, &found);
     if (!found) {
         return GV_ENOTFOUND;
     }
-    if (gv_model_list_equals(gv_model_list_of(&view->workers[place]), names, count)) {
+    if (gv_model_list_equals(gv_model_list_of(&table->entries[place]->worker), names, count)) {
         return GV_OK;
     }
     struct gv_model_list *models;
-    struct gv_registry_snapshot *next;
     struct gv_worker *worker;
-    enum gv_err err = share_models(view, place, names, count, &models);
+    enum gv_err err = share_models(table, place, names, count, &models);
     if (err != GV_OK) {
         return err;
     }
-    err = begin_change(registry, url, &next, &worker);
+    err = begin_change(registry, url, &worker);
     if (err != GV_OK) {
         gv_model_list_give(models);
         return err;
@@ -432,17 +462,16 @@ static enum gv_err set_models(struct gv_registry *registry, struct gv_slice url,
     note_new_models(registry, worker, models);
     gv_model_list_give(gv_model_list_of(worker));
     gv_model_list_set(worker, models);
-    add_model_bits(next, worker);
-    publish_worker(registry, next, worker);
+    add_model_bits(registry, worker);
+    publish_worker(registry, worker);
     return GV_OK;
 }
 
 static enum gv_err set_runtime_and_capacity(struct gv_registry *registry, struct gv_slice url,
                                             const char *runtime, uint64_t capacity_tokens)
 {
-    struct gv_registry_snapshot *next;
     struct gv_worker *worker;
-    enum gv_err err = begin_change(registry, url, &next, &worker);
+    enum gv_err err = begin_change(registry, url, &worker);
     if (err != GV_OK) {
         return err;
     }
@@ -452,7 +481,7 @@ static enum gv_err set_runtime_and_capacity(struct gv_registry *registry, struct
     if (capacity_tokens != 0) {
         worker->capacity_tokens = capacity_tokens;
     }
-    publish_worker(registry, next, worker);
+    publish_worker(registry, worker);
     return GV_OK;
 }
 
@@ -470,11 +499,8 @@ enum gv_err gv_registry_set_metadata(struct gv_registry *registry, struct gv_sli
 {
     const char *names[GV_WORKER_MODELS_MAX];
     enum gv_err err = GV_OK;
-    bool found;
     gv_mutex_lock(&registry->lock);
-    const struct gv_registry_view *view = &registry->snapshots.current->view;
-    uint32_t place = gv_view_place_of(view, url, &found);
-    const struct gv_worker *worker = found ? &view->workers[place] : NULL;
+    const struct gv_worker *worker = gv_worker_table_find(&registry->table, url);
     if (is_addable(worker, model)) {
         for (uint32_t i = 0; i < worker->model_count; i++) {
             names[i] = worker->models[i];
@@ -493,13 +519,12 @@ enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slic
                                     uint32_t context_tokens)
 {
     GV_ASSERT(context_tokens <= GV_WORKER_CONTEXT_MAX);
-    struct gv_registry_snapshot *next;
     struct gv_worker *worker;
     gv_mutex_lock(&registry->lock);
-    enum gv_err err = begin_change(registry, url, &next, &worker);
+    enum gv_err err = begin_change(registry, url, &worker);
     if (err == GV_OK) {
         worker->context_tokens = context_tokens;
-        publish_worker(registry, next, worker);
+        publish_worker(registry, worker);
     }
     gv_mutex_unlock(&registry->lock);
     return err;
@@ -509,18 +534,17 @@ enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice 
                                   enum gv_rank_routing routing, uint32_t count, uint32_t apis)
 {
     GV_ASSERT((count > 0) == (routing == GV_RANK_ROUTING_ON));
-    struct gv_registry_snapshot *next;
     struct gv_worker *worker;
     gv_mutex_lock(&registry->reclaim_lock);
     gv_mutex_lock(&registry->lock);
-    enum gv_err err = begin_change(registry, url, &next, &worker);
+    enum gv_err err = begin_change(registry, url, &worker);
     if (err == GV_OK) {
         worker->rank_routing = routing;
         worker->rank_apis = apis;
-        err = gv_rank_list_renew(worker, count, &registry->indexes);
+        err = renew_ranks(registry, worker, count);
         worker->rank_routing = err == GV_OK ? routing : GV_RANK_ROUTING_NONE;
-        next->view.has_ranks = next->view.has_ranks || count > 0;
-        publish(registry, next);
+        registry->table.head.has_ranks |= count > 0;
+        publish(registry);
     }
     gv_mutex_unlock(&registry->lock);
     gv_mutex_unlock(&registry->reclaim_lock);
@@ -530,14 +554,13 @@ enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice 
 enum gv_err gv_registry_classify_models(struct gv_registry *registry, struct gv_slice url,
                                         uint32_t alias_count, uint32_t first_adapter)
 {
-    struct gv_registry_snapshot *next;
     struct gv_worker *worker;
     gv_mutex_lock(&registry->lock);
-    enum gv_err err = begin_change(registry, url, &next, &worker);
+    enum gv_err err = begin_change(registry, url, &worker);
     if (err == GV_OK) {
         worker->alias_count = alias_count;
         worker->first_adapter = first_adapter;
-        publish_worker(registry, next, worker);
+        publish_worker(registry, worker);
     }
     gv_mutex_unlock(&registry->lock);
     return err;
@@ -555,21 +578,20 @@ enum gv_err gv_registry_set_models(struct gv_registry *registry, struct gv_slice
 
 enum gv_err gv_registry_set_names(struct gv_registry *registry, struct gv_names *names)
 {
-    struct gv_registry_snapshot *next;
+    struct gv_worker_table *table = &registry->table;
     gv_mutex_lock(&registry->lock);
-    enum gv_err err = gv_snapshots_set_names(&registry->snapshots, names, &next);
+    enum gv_err err = begin(registry);
+    gv_names_free(err == GV_OK ? table->names : names);
     if (err == GV_OK) {
-        publish(registry, next);
+        table->head.names = table->names = names;
+        publish(registry);
     }
-    gv_names_free(names);
     gv_mutex_unlock(&registry->lock);
     return err;
 }
 
 enum gv_err gv_registry_set_providers(struct gv_registry *registry, struct gv_providers *providers)
 {
-    struct gv_registry_snapshots *snapshots = &registry->snapshots;
-    struct gv_registry_snapshot *next;
     enum gv_err err = GV_OK;
     gv_mutex_lock(&registry->lock);
     for (uint32_t i = 0; i < gv_providers_model_count(providers) && err == GV_OK; i++) {
@@ -577,12 +599,11 @@ enum gv_err gv_registry_set_providers(struct gv_registry *registry, struct gv_pr
         err = gv_worker_indexes_get(&registry->indexes, gv_slice_text(worker->url), &worker->index);
         worker->engine = worker->index;
     }
-    /* Setting the same rules again makes a copy of the snapshot that no reader has. */
-    err = err == GV_OK ? gv_snapshots_set_names(snapshots, snapshots->current->names, &next) : err;
+    err = err == GV_OK ? begin(registry) : err;
     if (err == GV_OK) {
-        gv_providers_inherit(providers, next->view.providers);
-        next->view.providers = providers;
-        publish(registry, next);
+        gv_providers_inherit(providers, registry->table.head.providers);
+        registry->table.head.providers = providers;
+        publish(registry);
     }
     gv_mutex_unlock(&registry->lock);
     return err;
@@ -590,18 +611,16 @@ enum gv_err gv_registry_set_providers(struct gv_registry *registry, struct gv_pr
 
 enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url)
 {
-    struct gv_registry_snapshot *next;
     bool found;
     gv_mutex_lock(&registry->lock);
-    const struct gv_registry_view *view = &registry->snapshots.current->view;
-    uint32_t place = gv_view_place_of(view, url, &found);
-    struct gv_worker gone = found ? view->workers[place] : (struct gv_worker){.index = 0};
-    note_departure(registry, &gone); /* before the removal frees the names of its models */
-    enum gv_err err =
-        found ? gv_snapshots_remove(&registry->snapshots, place, &next) : GV_ENOTFOUND;
+    uint32_t place = gv_worker_table_place_of(&registry->table, url, &found);
+    enum gv_err err = found ? begin(registry) : GV_ENOTFOUND;
     if (err == GV_OK) {
-        count_ready(next, &gone, -1);
-        publish(registry, next);
+        const struct gv_worker *gone = &registry->table.entries[place]->worker;
+        note_departure(registry, gone);
+        count_ready(registry, gone, -1);
+        gv_worker_table_remove(&registry->table, place);
+        publish(registry);
     }
     gv_mutex_unlock(&registry->lock);
     return err;

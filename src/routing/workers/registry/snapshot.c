@@ -1,21 +1,23 @@
 /* snapshot.c - see snapshot.h. */
 #include "routing/workers/registry/snapshot.h"
 
+#include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/names/names.h"
 #include "routing/workers/registry/model_list.h"
 #include "routing/workers/registry/rank_list.h"
-#include <string.h>
 
+#define SPARE_BYTES sizeof(struct gv_registry_snapshot *)
+
+/* Its version is 0, so it is behind any table. */
 static struct gv_registry_snapshot *allocate(uint32_t room)
 {
     struct gv_registry_snapshot *made =
         gv_mem_new(GV_MEM_REGISTRY, sizeof *made + (size_t)room * sizeof made->workers[0]);
-    if (made != NULL) {
+    if (made != nullptr) {
         made->references = 1;
         made->room = room;
-        made->view.workers = made->workers;
     }
     return made;
 }
@@ -28,29 +30,42 @@ static void give_lists(const struct gv_worker *worker)
 
 static void free_snapshot(struct gv_registry_snapshot *snapshot)
 {
-    for (uint32_t i = 0; snapshot != NULL && i < snapshot->view.count; i++) {
+    for (uint32_t i = 0; i < snapshot->view.count; i++) {
         give_lists(&snapshot->workers[i]);
     }
-    gv_names_free(snapshot != NULL ? snapshot->names : NULL);
+    gv_names_free(snapshot->names);
     gv_mem_free(GV_MEM_REGISTRY, snapshot);
+}
+
+static struct gv_registry_snapshot *take_spare(struct gv_registry_snapshots *snapshots, uint32_t at)
+{
+    struct gv_registry_snapshot *spare = snapshots->spares[at];
+    gv_array_remove((void *)snapshots->spares, &snapshots->spare_count, SPARE_BYTES, at);
+    spare->references = 1;
+    return spare;
 }
 
 enum gv_err gv_snapshots_init(struct gv_registry_snapshots *snapshots)
 {
-    *snapshots = (struct gv_registry_snapshots){.current = allocate(0)};
-    if (snapshots->current == NULL) {
-        return GV_ENOMEM;
-    }
-    snapshots->current->view.version = 1;
-    snapshots->moved_version = 1;
-    return GV_OK;
+    *snapshots = (struct gv_registry_snapshots){.latest = allocate(0)};
+    return snapshots->latest != nullptr ? GV_OK : GV_ENOMEM;
 }
 
 void gv_snapshots_deinit(struct gv_registry_snapshots *snapshots)
 {
-    GV_ASSERT(snapshots->current->references == 1);
-    free_snapshot(snapshots->current);
-    free_snapshot(snapshots->spare);
+    GV_ASSERT(snapshots->latest->references == 1);
+    free_snapshot(snapshots->latest);
+    while (snapshots->spare_count > 0) {
+        free_snapshot(take_spare(snapshots, 0));
+    }
+}
+
+/* ---- memory ---- */
+
+/* Does it have room for `count` workers, and not far too much? */
+static bool fits(const struct gv_registry_snapshot *snapshot, uint32_t count)
+{
+    return count <= snapshot->room && count >= snapshot->room / 4;
 }
 
 void gv_snapshots_release(struct gv_registry_snapshots *snapshots,
@@ -61,163 +76,125 @@ void gv_snapshots_release(struct gv_registry_snapshots *snapshots,
     if (snapshot->references > 0) {
         return;
     }
-    struct gv_registry_snapshot *spare = snapshots->spare;
-    bool is_newer = spare == NULL || spare->view.version < snapshot->view.version;
-    if (snapshot->view.version < snapshots->moved_version || !is_newer) {
-        free_snapshot(snapshot);
-        return;
+    uint32_t at = 0;
+    while (at < snapshots->spare_count &&
+           snapshots->spares[at]->view.version < snapshot->view.version) {
+        at += 1;
     }
-    snapshots->spare = snapshot;
-    free_snapshot(spare);
+    if (snapshots->spare_count == GV_SNAPSHOT_SPARES_MAX) {
+        if (at == 0) {
+            free_snapshot(snapshot);
+            return;
+        }
+        free_snapshot(take_spare(snapshots, 0));
+        at -= 1;
+    }
+    gv_names_free(snapshot->names);
+    snapshot->names = nullptr;
+    gv_array_insert((void *)snapshots->spares, &snapshots->spare_count, SPARE_BYTES, at,
+                    (const void *)&snapshot);
 }
 
-/* Copy workers, each with a reference to its models and ranks. The places in `to` hold none. */
-static void copy_workers(struct gv_worker *to, const struct gv_worker *from, uint32_t count)
+enum gv_err gv_snapshots_reserve(struct gv_registry_snapshots *snapshots, uint32_t count)
 {
-    if (count > 0) {
-        memcpy(to, from, count * sizeof *to);
+    struct gv_registry_snapshot *former = snapshots->latest;
+    if (former->references == 1 && fits(former, count)) {
+        return GV_OK;
     }
-    for (uint32_t i = 0; i < count; i++) {
-        (void)gv_model_list_take(gv_model_list_of(&from[i]));
-        gv_rank_list_take(&from[i]);
+    struct gv_registry_snapshot *next = nullptr;
+    while (next == nullptr && snapshots->spare_count > 0) {
+        next = take_spare(snapshots, snapshots->spare_count - 1);
+        if (!fits(next, count)) {
+            free_snapshot(next);
+            next = nullptr;
+        }
     }
-}
-
-/* Bring the spare snapshot up to date. NULL: there is none, or too much has changed since. */
-static struct gv_registry_snapshot *take_spare(struct gv_registry_snapshots *snapshots)
-{
-    const struct gv_registry_snapshot *current = snapshots->current;
-    struct gv_registry_snapshot *spare = snapshots->spare;
-    if (spare == NULL || spare->view.version < snapshots->moved_version ||
-        current->view.version - spare->view.version > GV_SNAPSHOT_CHANGES_MAX) {
-        return NULL;
-    }
-    for (uint64_t version = spare->view.version + 1; version <= current->view.version; version++) {
-        uint32_t place = snapshots->places[version % GV_SNAPSHOT_CHANGES_MAX];
-        give_lists(&spare->workers[place]);
-        copy_workers(&spare->workers[place], &current->workers[place], 1);
-    }
-    memcpy(spare->view.ready_count, current->view.ready_count, sizeof spare->view.ready_count);
-    memcpy(spare->view.model_bits, current->view.model_bits, sizeof spare->view.model_bits);
-    spare->view.has_ranks = current->view.has_ranks;
-    spare->view.version = current->view.version;
-    spare->references = 1;
-    snapshots->spare = NULL;
-    return spare;
-}
-
-/* Copy the current snapshot for `count` workers: those before `upto`, and from `to` on those from
- * `from` on. */
-static struct gv_registry_snapshot *copy_around(const struct gv_registry_snapshots *snapshots,
-                                                uint32_t count, uint32_t upto, uint32_t to,
-                                                uint32_t from)
-{
-    const struct gv_registry_snapshot *current = snapshots->current;
-    struct gv_registry_snapshot *made = allocate(count + count / 4 + 1);
-    if (made != NULL) {
-        copy_workers(made->workers, current->workers, upto);
-        copy_workers(made->workers + to, current->workers + from, current->view.count - from);
-        memcpy(made->view.ready_count, current->view.ready_count, sizeof made->view.ready_count);
-        memcpy(made->view.model_bits, current->view.model_bits, sizeof made->view.model_bits);
-        made->names = gv_names_take(current->names);
-        made->view.names = made->names;
-        made->view.providers = current->view.providers;
-        made->view.has_ranks = current->view.has_ranks;
-        made->view.count = count;
-        made->view.version = current->view.version;
-    }
-    return made;
-}
-
-enum gv_err gv_snapshots_change(struct gv_registry_snapshots *snapshots, uint32_t place,
-                                struct gv_registry_snapshot **next)
-{
-    struct gv_registry_snapshot *current = snapshots->current;
-    GV_ASSERT(place < current->view.count);
-    *next = current->references == 1 ? current : take_spare(snapshots);
-    if (*next == NULL) {
-        *next = copy_around(snapshots, current->view.count, place, place, place);
-    }
-    if (*next == NULL) {
+    next = next != nullptr ? next : allocate(count + count / 4 + 1);
+    if (next == nullptr) {
         return GV_ENOMEM;
     }
-    snapshots->places[(current->view.version + 1) % GV_SNAPSHOT_CHANGES_MAX] = place;
-    return GV_OK;
-}
-
-enum gv_err gv_snapshots_insert(struct gv_registry_snapshots *snapshots, uint32_t place,
-                                struct gv_registry_snapshot **next)
-{
-    struct gv_registry_snapshot *current = snapshots->current;
-    uint32_t count = current->view.count;
-    GV_ASSERT(place <= count);
-    if (current->references == 1 && count < current->room) {
-        struct gv_worker *workers = current->workers;
-        memmove(workers + place + 1, workers + place, (count - place) * sizeof *workers);
-        memset(workers + place, 0, sizeof *workers);
-        current->view.count = count + 1;
-        *next = current;
+    snapshots->latest = next;
+    if (former->references == 1) {
+        free_snapshot(former);
     } else {
-        *next = copy_around(snapshots, count + 1, place, place + 1, place);
+        former->references -= 1;
     }
-    if (*next == NULL) {
-        return GV_ENOMEM;
-    }
-    snapshots->moved_version = current->view.version + 1;
     return GV_OK;
 }
 
-enum gv_err gv_snapshots_remove(struct gv_registry_snapshots *snapshots, uint32_t place,
-                                struct gv_registry_snapshot **next)
+void gv_snapshots_trim(struct gv_registry_snapshots *snapshots, uint64_t version)
 {
-    struct gv_registry_snapshot *current = snapshots->current;
-    uint32_t left = current->view.count - 1;
-    GV_ASSERT(place < current->view.count);
-    if (current->references == 1 && left >= current->room / 4) {
-        struct gv_worker *workers = current->workers;
-        give_lists(&workers[place]);
-        memmove(workers + place, workers + place + 1, (left - place) * sizeof *workers);
-        current->view.count = left;
-        *next = current;
-    } else {
-        *next = copy_around(snapshots, left, place, place, place + 1);
+    while (snapshots->spare_count > 0 &&
+           snapshots->spares[0]->view.version <= snapshots->trimmed_version) {
+        free_snapshot(take_spare(snapshots, 0));
     }
-    if (*next == NULL) {
-        return GV_ENOMEM;
-    }
-    snapshots->moved_version = current->view.version + 1;
-    return GV_OK;
+    snapshots->trimmed_version = version;
 }
 
-enum gv_err gv_snapshots_set_names(struct gv_registry_snapshots *snapshots, struct gv_names *names,
-                                   struct gv_registry_snapshot **next)
+/* ---- copying ---- */
+
+static void copy_entry(struct gv_registry_snapshots *snapshots, const struct gv_worker_entry *entry)
 {
-    uint32_t count = snapshots->current->view.count;
-    *next = copy_around(snapshots, count, count, count, count);
-    if (*next == NULL) {
-        return GV_ENOMEM;
+    struct gv_registry_snapshot *snapshot = snapshots->latest;
+    struct gv_worker *worker = &snapshot->workers[entry->place];
+    if (entry->place < snapshot->view.count) {
+        give_lists(worker);
     }
-    gv_names_free((*next)->names);
-    (*next)->names = gv_names_take(names);
-    (*next)->view.names = names;
-    /* The spare snapshot has the old rules, so it must not be reused. */
-    snapshots->moved_version = snapshots->current->view.version + 1;
-    return GV_OK;
+    *worker = entry->worker;
+    (void)gv_model_list_take(gv_model_list_of(worker));
+    gv_rank_list_take(worker);
+    snapshots->copy_count += 1;
 }
 
-uint64_t gv_snapshots_publish(struct gv_registry_snapshots *snapshots,
-                              struct gv_registry_snapshot *next)
+/* No worker has moved since the snapshot's version. The first snapshot after the last move has
+ * therefore set all places. */
+static void copy_changed(struct gv_registry_snapshots *snapshots,
+                         const struct gv_worker_table *table)
 {
-    struct gv_registry_snapshot *old = snapshots->current;
-    uint64_t version = old->view.version + 1;
-    next->view.version = version;
-    if (next != old) {
-        snapshots->current = next;
-        gv_snapshots_release(snapshots, old);
+    for (struct gv_list *at = table->changes.prev; at != &table->changes; at = at->prev) {
+        const struct gv_worker_entry *entry = GV_CONTAINER(at, struct gv_worker_entry, link);
+        if (entry->version <= snapshots->latest->view.version) {
+            return;
+        }
+        copy_entry(snapshots, entry);
     }
-    if (snapshots->spare != NULL && snapshots->spare->view.version < snapshots->moved_version) {
-        free_snapshot(snapshots->spare);
-        snapshots->spare = NULL;
+}
+
+/* A worker that has not changed since the snapshot's version is in it, with the same index. */
+static void copy_moved(struct gv_registry_snapshots *snapshots, struct gv_worker_table *table)
+{
+    const struct gv_registry_snapshot *snapshot = snapshots->latest;
+    for (uint32_t i = 0; i < table->head.count; i++) {
+        struct gv_worker_entry *entry = table->entries[i];
+        entry->place = i;
+        if (i >= snapshot->view.count || entry->version > snapshot->view.version ||
+            entry->worker.index != snapshot->workers[i].index) {
+            copy_entry(snapshots, entry);
+        }
     }
-    return version;
+    for (uint32_t i = table->head.count; i < snapshot->view.count; i++) {
+        give_lists(&snapshot->workers[i]);
+    }
+}
+
+struct gv_registry_snapshot *gv_snapshots_acquire(struct gv_registry_snapshots *snapshots,
+                                                  struct gv_worker_table *table)
+{
+    struct gv_registry_snapshot *snapshot = snapshots->latest;
+    if (snapshot->view.version != table->head.version) {
+        GV_ASSERT(snapshot->references == 1 && table->head.count <= snapshot->room);
+        if (snapshot->view.version >= table->moved_version) {
+            copy_changed(snapshots, table);
+        } else {
+            copy_moved(snapshots, table);
+        }
+        snapshot->view = table->head;
+        snapshot->view.workers = snapshot->workers;
+    }
+    if (snapshot->names != table->names) {
+        gv_names_free(snapshot->names);
+        snapshot->names = gv_names_take(table->names);
+    }
+    snapshot->references += 1;
+    return snapshot;
 }

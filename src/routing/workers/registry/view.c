@@ -2,49 +2,27 @@
 #include "routing/workers/registry/view.h"
 
 #include "grapevine/base/array.h"
-#include <stdio.h>
 
-static int compare_url(const void *item, const void *key)
+int gv_view_compare_url(const void *worker, const void *url)
 {
-    const char *there = ((const struct gv_worker *)item)->url;
-    const struct gv_slice *url = key;
-    int order = strncmp(there, (const char *)url->data, url->len);
-    return order != 0 ? order : there[url->len] != '\0';
-}
-
-uint32_t gv_view_place_of(const struct gv_registry_view *view, struct gv_slice url, bool *found)
-{
-    return gv_array_search(view->workers, view->count, sizeof view->workers[0], compare_url, &url,
-                           found);
-}
-
-/* The workers that are ranks of one engine ("url@3") are neighbours in the view. */
-bool gv_view_uses(const struct gv_registry_view *view, const char *url, uint32_t index)
-{
-    bool found;
-    uint32_t place = gv_view_place_of(view, gv_worker_engine_url(url), &found);
-    if (found && gv_worker_find_rank(&view->workers[place], index) != NULL) {
-        return true;
-    }
-    (void)gv_view_place_of(view, gv_slice_text(url), &found);
-    if (found) {
-        return true;
-    }
-    char rank[GV_WORKER_URL_MAX + 1];
-    (void)snprintf(rank, sizeof rank, "%s@", url);
-    place = gv_view_place_of(view, gv_slice_text(rank), &found);
-    return place < view->count && gv_slice_is(gv_worker_engine_url(view->workers[place].url), url);
+    const char *there = ((const struct gv_worker *)worker)->url;
+    const struct gv_slice *wanted = url;
+    int order = strncmp(there, (const char *)wanted->data, wanted->len);
+    return order != 0 ? order : there[wanted->len] != '\0';
 }
 
 const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
                                          struct gv_slice url_or_id)
 {
     bool found;
-    uint32_t place = gv_view_place_of(view, url_or_id, &found);
+    uint32_t place = gv_array_search(view->workers, view->count, sizeof view->workers[0],
+                                     gv_view_compare_url, &url_or_id, &found);
     if (found) {
         return &view->workers[place];
     }
-    for (uint32_t i = 0; i < view->count; i++) {
+    /* No id has a colon. The URL of each new worker is looked for, which must not read all. */
+    bool may_be_id = url_or_id.len > 0 && memchr(url_or_id.data, ':', url_or_id.len) == NULL;
+    for (uint32_t i = 0; may_be_id && i < view->count; i++) {
         if (gv_slice_is(url_or_id, view->workers[i].id)) {
             return &view->workers[i];
         }
