@@ -412,6 +412,13 @@ void gv_workers_api_add(const struct gv_admin_parts *parts, const struct gv_admi
          * Change that worker with `PUT` or `PATCH`. */
         gv_response_error(response, 409, "WORKER_ALREADY_EXISTS",
                           "worker %s exists; PUT /workers/{id} replaces it", worker.url);
+    } else if (gv_registry_make_room(parts->shared->registry, &worker) == GV_EFULL) {
+        /* Error TOO_MANY_WORKERS: The node has no place for another worker. Remedy: Remove workers.
+         * Their places are free after ten minutes, or after ten seconds if they are very many. */
+        gv_response_error(response, 409, "TOO_MANY_WORKERS",
+                          "worker %s was not added: all %d places are taken by workers, or by "
+                          "ones that were removed lately",
+                          worker.url, GV_WORKERS_MAX);
     } else {
         accept(parts, (struct job){"AddWorker", "Worker addition queued for background processing"},
                &worker, spec, response);

@@ -16,6 +16,9 @@
 #define TRIM_COUNT    64 /* freed indexes and tries that make it worth trimming the heap */
 #define TRIM_QUIET_MS 30000
 
+static_assert(GV_RECLAIM_IDLE_MAX < GV_RANK_RESERVE,
+              "the indexes that ranks give up return before new workers have used up the reserve");
+
 /* ---- workers ---- */
 
 /* Note since when each index belongs to no worker, nor to its engine or its ranks. */

@@ -140,7 +140,7 @@ static void a_worker_has_no_ranks_beyond_the_limits_of_indexes_and_urls(void)
     CU_ASSERT_EQUAL(set_ranks(worker.url, 11), GV_ETOOBIG);
     CU_ASSERT_EQUAL(set_ranks(worker.url, 10), GV_OK);
     const char *url = node.view->workers[0].url;
-    uint32_t left = GV_WORKERS_MAX - gv_registry_index_end(registry);
+    uint32_t left = GV_WORKERS_MAX - GV_RANK_RESERVE - gv_registry_index_end(registry);
     CU_ASSERT_EQUAL(set_ranks(url, left), GV_OK);
     CU_ASSERT_EQUAL(set_ranks(url, left + 1), GV_EFULL);
     renew_view();

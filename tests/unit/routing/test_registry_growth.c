@@ -116,6 +116,69 @@ static void spare_views_are_limited_and_freed_when_they_are_not_used(void)
     gv_registry_free(registry);
 }
 
+/* ---- places ---- */
+
+static uint32_t count_ranks(void)
+{
+    uint32_t count = 0;
+    const struct gv_registry_view *view = gv_registry_acquire(registry);
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        CU_ASSERT_EQUAL(worker->rank_count > 0, (worker->rank_routing == GV_RANK_ROUTING_ON));
+        count += worker->rank_count;
+    }
+    gv_registry_release(registry, view);
+    return count;
+}
+
+static void reclaim(void)
+{
+    for (uint32_t index = 0; index < GV_WORKERS_MAX; index++) {
+        (void)gv_registry_free_index(registry, index);
+    }
+}
+
+static void ranks_give_way_until_all_places_are_taken_by_workers(void)
+{
+    open_fleet(256);
+    for (uint32_t i = 0; i < 256; i++) {
+        struct gv_worker worker = worker_of(i);
+        enum gv_err err =
+            gv_registry_set_ranks(registry, gv_slice_text(worker.url), GV_RANK_ROUTING_ON, 64, 1);
+        CU_ASSERT_EQUAL(err,
+                        (i < (GV_WORKERS_MAX - GV_RANK_RESERVE - 256) / 64 ? GV_OK : GV_EFULL));
+    }
+    for (uint32_t count = 256; count < GV_WORKERS_MAX; count++) {
+        if (count % GV_RANK_RESERVE == 0) {
+            uint32_t room = GV_WORKERS_MAX - GV_RANK_RESERVE - count;
+            CU_ASSERT_EQUAL(count_ranks(), room / 64 * 64);
+            reclaim();
+        }
+        struct gv_worker worker = worker_of(count);
+        CU_ASSERT_EQUAL_FATAL(gv_registry_make_room(registry, &worker), GV_OK);
+        CU_ASSERT_EQUAL_FATAL(gv_registry_put(registry, &worker), GV_OK);
+    }
+    struct gv_worker beyond = worker_of(GV_WORKERS_MAX);
+    CU_ASSERT_EQUAL(gv_registry_make_room(registry, &beyond), GV_EFULL);
+    CU_ASSERT_EQUAL(gv_registry_put(registry, &beyond), GV_EFULL);
+    gv_registry_free(registry);
+}
+
+static void ranks_that_other_nodes_mention_leave_the_reserve_to_workers(void)
+{
+    struct gv_worker rank = {};
+    enum gv_err err = GV_OK;
+    open_fleet(0);
+    for (uint32_t i = 0, index; err == GV_OK; i++) {
+        (void)snprintf(rank.url, sizeof rank.url, "http://other:1@%u", i);
+        err = gv_registry_index(registry, gv_slice_text(rank.url), &index);
+    }
+    CU_ASSERT_EQUAL(err, GV_EFULL);
+    CU_ASSERT_EQUAL(gv_registry_index_end(registry), GV_WORKERS_MAX - GV_RANK_RESERVE);
+    CU_ASSERT_EQUAL(gv_registry_put(registry, &rank), GV_OK);
+    gv_registry_free(registry);
+}
+
 /* ---- against a plain array ---- */
 
 enum {
@@ -200,4 +263,6 @@ static void every_view_has_the_workers_of_its_version(void)
 GV_SUITE("routing/registry_growth", GV_CASE(a_start_copies_each_worker_a_few_times_in_any_fleet),
          GV_CASE(workers_that_come_and_go_between_two_views_are_copied_once),
          GV_CASE(spare_views_are_limited_and_freed_when_they_are_not_used),
+         GV_CASE(ranks_give_way_until_all_places_are_taken_by_workers),
+         GV_CASE(ranks_that_other_nodes_mention_leave_the_reserve_to_workers),
          GV_CASE(every_view_has_the_workers_of_its_version))

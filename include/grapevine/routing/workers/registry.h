@@ -13,6 +13,11 @@
 #include "grapevine/routing/workers/providers.h"
 #include "grapevine/routing/workers/worker.h"
 
+/* Limit of workers: Places among `GV_WORKERS_MAX` that data-parallel ranks leave free for new
+ * workers. Beyond: Engines choose among their ranks themselves; the log has `worker.ranks_unused`.
+ */
+#define GV_RANK_RESERVE 2048u
+
 struct gv_departed_models;
 struct gv_names;
 struct gv_registry;
@@ -88,6 +93,11 @@ uint64_t gv_registry_copy_count(struct gv_registry *registry);
 GV_MUST_USE enum gv_err gv_registry_index(struct gv_registry *registry, struct gv_slice url,
                                           uint32_t *index);
 
+/** Assign the indexes that gv_registry_put() will need for `worker`, so that its caller can be told
+ * at once if there are none. Errors: GV_EFULL, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_make_room(struct gv_registry *registry,
+                                              const struct gv_worker *worker);
+
 /** Get the URL of an index. false: it is not assigned. */
 bool gv_registry_url(struct gv_registry *registry, uint32_t index, char url[GV_WORKER_URL_MAX]);
 
@@ -109,7 +119,8 @@ void gv_registry_end_reclaim(struct gv_registry *registry);
  * engine and id are set here, and its ranks stay as they are. A worker
  * that is there already keeps its state, reason and ready_since, unless its pool or models change:
  * then it is PENDING. The state DRAINING is always taken; any other one replaces a draining worker
- * as if it were new. Errors: GV_EFULL, GV_ENOMEM, GV_EINVAL.
+ * as if it were new. Other workers lose their ranks if these would take places of GV_RANK_RESERVE.
+ * Errors: GV_EFULL, GV_ENOMEM, GV_EINVAL.
  */
 GV_MUST_USE enum gv_err gv_registry_put(struct gv_registry *registry,
                                         const struct gv_worker *worker);

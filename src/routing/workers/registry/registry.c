@@ -132,6 +132,15 @@ enum gv_err gv_registry_index(struct gv_registry *registry, struct gv_slice url,
     return err;
 }
 
+enum gv_err gv_registry_make_room(struct gv_registry *registry, const struct gv_worker *worker)
+{
+    struct gv_worker indexed = *worker;
+    gv_mutex_lock(&registry->lock);
+    enum gv_err err = gv_worker_indexes_set(&registry->indexes, &indexed);
+    gv_mutex_unlock(&registry->lock);
+    return err;
+}
+
 bool gv_registry_url(struct gv_registry *registry, uint32_t index, char url[GV_WORKER_URL_MAX])
 {
     gv_mutex_lock(&registry->lock);
@@ -258,13 +267,41 @@ static void publish(struct gv_registry *registry)
     }
 }
 
+/* May the workers have `count` ranks more than they have? */
+static bool has_room_for_ranks(const struct gv_worker_table *table, uint32_t count)
+{
+    return (uint64_t)table->head.count + table->rank_count + count + GV_RANK_RESERVE <=
+           GV_WORKERS_MAX;
+}
+
+/* After an error the worker has no ranks. */
 static enum gv_err renew_ranks(struct gv_registry *registry, struct gv_worker *worker,
                                uint32_t count)
 {
     registry->table.rank_count -= worker->rank_count;
-    enum gv_err err = gv_rank_list_renew(worker, count, &registry->indexes);
+    bool fits = count == 0 || has_room_for_ranks(&registry->table, count);
+    enum gv_err err = gv_rank_list_renew(worker, fits ? count : 0, &registry->indexes);
     registry->table.rank_count += worker->rank_count;
-    return err;
+    if (!fits || err != GV_OK) {
+        worker->rank_routing = GV_RANK_ROUTING_NONE;
+    }
+    return fits ? err : GV_EFULL;
+}
+
+/* A new worker has taken a place of the reserve. The last workers lose their ranks until it is
+ * whole again, and their engines choose. The indexes are reclaimed later, as those of removed
+ * workers. */
+static void refill_reserve(struct gv_registry *registry)
+{
+    struct gv_worker_table *table = &registry->table;
+    for (uint32_t i = table->head.count; table->rank_count > 0 && !has_room_for_ranks(table, 0);
+         i--) {
+        struct gv_worker *worker = &table->entries[i - 1]->worker;
+        if (worker->rank_count > 0) {
+            gv_worker_table_touch(table, worker);
+            (void)renew_ranks(registry, worker, worker->rank_count); /* they no longer fit */
+        }
+    }
 }
 
 /* As publish(), after a change to `worker`. Its ranks are copies of it, so they are made anew. */
@@ -365,6 +402,7 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
     gv_worker_identify(at);
     count_ready(registry, at, 1);
     add_model_bits(registry, at);
+    refill_reserve(registry);
     publish_worker(registry, at);
     return GV_OK;
 }
@@ -373,11 +411,7 @@ static enum gv_err put(struct gv_registry *registry, const struct gv_worker *wor
 {
     struct gv_worker indexed = *worker;
     struct gv_slice url = gv_slice_text(worker->url);
-    enum gv_err err = gv_worker_indexes_get(&registry->indexes, url, &indexed.index);
-    if (err == GV_OK) {
-        err = gv_worker_indexes_get(&registry->indexes, gv_worker_engine_url(worker->url),
-                                    &indexed.engine);
-    }
+    enum gv_err err = gv_worker_indexes_set(&registry->indexes, &indexed);
     if (err != GV_OK) {
         return err;
     }
@@ -542,7 +576,6 @@ enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice 
         worker->rank_routing = routing;
         worker->rank_apis = apis;
         err = renew_ranks(registry, worker, count);
-        worker->rank_routing = err == GV_OK ? routing : GV_RANK_ROUTING_NONE;
         registry->table.head.has_ranks |= count > 0;
         publish(registry);
     }
