@@ -93,8 +93,8 @@ uint64_t gv_registry_copy_count(struct gv_registry *registry);
 GV_MUST_USE enum gv_err gv_registry_index(struct gv_registry *registry, struct gv_slice url,
                                           uint32_t *index);
 
-/** Assign the indexes that gv_registry_put() will need for `worker`, so that its caller can be told
- * at once if there are none. Errors: GV_EFULL, GV_ENOMEM. */
+/** Assign the indexes that gv_registry_put() will need for `worker`, so that a request to add it
+ * can be refused at once. Errors: GV_EFULL, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_make_room(struct gv_registry *registry,
                                               const struct gv_worker *worker);
 

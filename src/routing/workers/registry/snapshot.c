@@ -39,8 +39,8 @@ static void free_snapshot(struct gv_registry_snapshot *snapshot)
 
 static struct gv_registry_snapshot *take_spare(struct gv_registry_snapshots *snapshots, uint32_t at)
 {
-    struct gv_registry_snapshot *spare = snapshots->spares[at];
-    gv_array_remove((void *)snapshots->spares, &snapshots->spare_count, SPARE_BYTES, at);
+    struct gv_registry_snapshot *spare = snapshots->pool[at];
+    gv_array_remove((void *)snapshots->pool, &snapshots->spare_count, SPARE_BYTES, at);
     spare->references = 1;
     return spare;
 }
@@ -78,7 +78,7 @@ void gv_snapshots_release(struct gv_registry_snapshots *snapshots,
     }
     uint32_t at = 0;
     while (at < snapshots->spare_count &&
-           snapshots->spares[at]->view.version < snapshot->view.version) {
+           snapshots->pool[at]->view.version < snapshot->view.version) {
         at += 1;
     }
     if (snapshots->spare_count == GV_SNAPSHOT_SPARES_MAX) {
@@ -91,7 +91,7 @@ void gv_snapshots_release(struct gv_registry_snapshots *snapshots,
     }
     gv_names_free(snapshot->names);
     snapshot->names = nullptr;
-    gv_array_insert((void *)snapshots->spares, &snapshots->spare_count, SPARE_BYTES, at,
+    gv_array_insert((void *)snapshots->pool, &snapshots->spare_count, SPARE_BYTES, at,
                     (const void *)&snapshot);
 }
 
@@ -125,7 +125,7 @@ enum gv_err gv_snapshots_reserve(struct gv_registry_snapshots *snapshots, uint32
 void gv_snapshots_trim(struct gv_registry_snapshots *snapshots, uint64_t version)
 {
     while (snapshots->spare_count > 0 &&
-           snapshots->spares[0]->view.version <= snapshots->trimmed_version) {
+           snapshots->pool[0]->view.version <= snapshots->trimmed_version) {
         free_snapshot(take_spare(snapshots, 0));
     }
     snapshots->trimmed_version = version;

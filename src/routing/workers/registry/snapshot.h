@@ -2,8 +2,8 @@
  * snapshot.h - the copies of the worker table (worker_table.h) that readers get as views.
  *
  * A view is immutable for everybody who holds it. Snapshots that were given back are kept as
- * spares, and are used again: only the workers that have changed since are copied into them. That
- * happens when a reader asks for a view, so changes that nobody reads in between copy nothing.
+ * spare ones, and are used again: only the workers that have changed since are copied into them.
+ * That happens when a reader asks for a view, so changes that nobody reads in between copy nothing.
  *
  * A change of one worker is thus copied at most once into each snapshot, whatever the size of the
  * fleet. After additions or removals, however many, the workers behind them are copied once, since
@@ -31,7 +31,7 @@ struct gv_registry_snapshot {
 struct gv_registry_snapshots {
     /* Owned. While it is behind the table, no reader has it, and it has room for all workers. */
     struct gv_registry_snapshot *latest;
-    struct gv_registry_snapshot *spares[GV_SNAPSHOT_SPARES_MAX]; /* owned; the oldest first */
+    struct gv_registry_snapshot *pool[GV_SNAPSHOT_SPARES_MAX]; /* owned; the oldest first */
     uint32_t spare_count;
     uint64_t trimmed_version; /* of the table, at the last gv_snapshots_trim() */
     uint64_t copy_count;      /* workers that were copied into snapshots, since the start */
@@ -58,7 +58,7 @@ struct gv_registry_snapshot *gv_snapshots_acquire(struct gv_registry_snapshots *
 void gv_snapshots_release(struct gv_registry_snapshots *snapshots,
                           struct gv_registry_snapshot *snapshot);
 
-/** Free the spares that were not used since the last call. The table has `version` now. */
+/** Free the spare snapshots that were not used since the last call. The table has `version` now. */
 void gv_snapshots_trim(struct gv_registry_snapshots *snapshots, uint64_t version);
 
 #endif
