@@ -19,6 +19,10 @@
 /* Limit of administration, in bytes: The configuration file. Beyond: It is refused. */
 #define GV_CONFIG_FILE_BYTES_MAX (32 * 1024 * 1024)
 
+/* Limit of administration: Errors that are reported in a configuration. Beyond: The rest of it is
+ * not read. */
+#define GV_CONFIG_ERRORS_MAX 1000
+
 /* --print-config writes it instead of keys. It is refused as a key: a node that is started from
  * what was printed must not be open to everybody. */
 #define GV_CONFIG_PLACEHOLDER "(given, not shown)"
@@ -44,7 +48,8 @@ struct gv_loading {
     bool is_in_watched_file;           /* the keys that are set now are from such a file */
     const char *lost_keys;           /* static; what was meant to give clients keys, and does not */
     const struct gv_config *renewed; /* borrowed: the one whose key files are read again, or NULL */
-    uint32_t limit_warning_count;    /* of doubtful limits of tenants */
+    uint32_t error_count;
+    uint32_t limit_warning_count; /* of doubtful limits of tenants */
 };
 
 /** The place of the option in the table, and in the arrays above. */
@@ -56,6 +61,10 @@ static inline size_t gv_option_index(const struct gv_option *option)
 
 /** Add an error message of one line. The configuration is invalid then. */
 void gv_config_error(struct gv_loading *loading, const char *format, ...) GV_PRINTF(2, 3);
+
+/** Has a list passed its limit, or are there too many errors? Whatever reads a list or a file stops
+ * then, since a reload blocks the service thread for as long as it reads. */
+bool gv_config_is_past_limit(const struct gv_loading *loading);
 
 /** Does the option give keys to clients, and so close the node to others? */
 static inline bool gv_option_guards_inference(const struct gv_option *option)

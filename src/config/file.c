@@ -8,6 +8,7 @@
 #include "config/config_internal.h"
 #include "config/yaml_cause.h"
 #include "grapevine/base/text.h"
+#include "grapevine/config/key_file.h"
 #include "grapevine/config/variable.h"
 #include <stdio.h>
 #include <string.h>
@@ -79,9 +80,13 @@ static void warn_of_odd_blank(struct reading *reading, struct gv_slice text)
     }
 }
 
-/* Read the next event. false: the YAML is invalid or uses a feature that is not allowed. */
+/* Read the next event. false: the YAML is invalid or uses a feature that is not allowed, or a limit
+ * was passed. */
 static bool next(struct reading *reading)
 {
+    if (gv_config_is_past_limit(reading->loading)) {
+        return false;
+    }
     if (reading->has_event) {
         yaml_event_delete(&reading->event);
         reading->has_event = false;
@@ -234,10 +239,12 @@ static bool read_value(struct reading *reading, const struct gv_option *option)
     return true;
 }
 
-/* Skip the value of an unknown key, so that errors in the rest of the file are found too. */
+/* Skip the value of an unknown key, so that errors in the rest of the file are found too. false: it
+ * is deeper or longer than the value of any option, and the file is given up. */
 static bool skip_value(struct reading *reading)
 {
     size_t depth = 0;
+    size_t count = 0;
     do {
         if (!next(reading)) {
             return false;
@@ -248,7 +255,7 @@ static bool skip_value(struct reading *reading)
         } else if (type == YAML_SEQUENCE_END_EVENT || type == YAML_MAPPING_END_EVENT) {
             depth -= 1;
         }
-    } while (depth > 0 && depth < 16);
+    } while (depth > 0 && depth < 16 && count++ <= GV_API_KEYS_MAX);
     return depth == 0;
 }
 

@@ -208,6 +208,9 @@ void gv_config_read_keys(struct gv_loading *loading, const struct gv_option *opt
             break;
         }
         gv_config_set(loading, target, key, origin, place);
+        if (gv_config_is_past_limit(loading)) {
+            break;
+        }
     }
     gv_key_file_close(&file);
     if (loading->is_in_watched_file && !gv_key_sources_add_file(loading->config, option, path)) {

@@ -132,6 +132,7 @@ static bool renew_file(struct gv_loading *loading, size_t index,
 {
     const struct gv_option *option = file_option(index);
     const char *path = sources->files.items[file];
+    loading->has_full_list = false; /* another list that is full must not cut this one short */
     if (gv_key_sources_can_watch(path)) {
         gv_config_read_keys(loading, option, path, GV_ORIGIN_DEFAULT, option->name);
     }

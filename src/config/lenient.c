@@ -69,7 +69,7 @@ static void add_values(struct gv_loading *loading, const struct gv_lenient_list 
         without_brackets(gv_variable_unquote(gv_slice_of(item + name_len, len - name_len)));
     size_t used = name_len;
     bool is_last = false;
-    while (!is_last) {
+    while (!is_last && !gv_config_is_past_limit(loading)) {
         const uint8_t *comma = memchr(rest.data, ',', rest.len);
         size_t taken = comma != NULL ? (size_t)(comma - rest.data) + 1 : rest.len;
         struct gv_slice value =
@@ -108,7 +108,7 @@ static void add_items(struct gv_loading *loading, const char *written,
             gv_config_add_text(loading, meant->list, gv_slice_of(text, len), written);
         }
         text += len + strspn(text + len, "," BLANKS);
-    } while (*text != '\0');
+    } while (*text != '\0' && !gv_config_is_past_limit(loading));
     gv_mem_free(GV_MEM_GENERAL, copy);
 }
 

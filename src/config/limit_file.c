@@ -14,22 +14,31 @@
 #define WARNINGS_MAX  10
 #define WARNING_BYTES 1024
 #define DIGITS        "0123456789"
+/* Of a YAML document with GV_LIMIT_RULES_MAX limits. An entry has two, in at most 13 nodes. */
+#define NODES_MAX (7 * GV_LIMIT_RULES_MAX)
 
 struct reading {
     struct gv_loading *loading;
     struct gv_buf *rules;
     struct gv_slice text; /* borrowed; the whole file */
+    size_t fed_bytes;     /* of `text`, to the parser */
     yaml_document_t document;
+    bool is_too_long; /* the document has more than NODES_MAX nodes */
     bool has_default; /* an earlier document had the default_policy */
 };
+
+static void report_overflow(struct gv_loading *loading, enum gv_err err)
+{
+    gv_config_error(loading, "the limits of tenants do not fit: %s; allowed are %d",
+                    gv_err_text(err), GV_LIMIT_RULES_MAX);
+}
 
 bool gv_limit_rules_add(struct gv_loading *loading, struct gv_buf *rules,
                         const struct gv_limit_rule *rule)
 {
     enum gv_err err = gv_buf_append(rules, gv_slice_of((const char *)rule, sizeof *rule));
     if (err != GV_OK) {
-        gv_config_error(loading, "the limits of tenants do not fit: %s; allowed are %d",
-                        gv_err_text(err), GV_LIMIT_RULES_MAX);
+        report_overflow(loading, err);
     }
     return err == GV_OK;
 }
@@ -270,11 +279,32 @@ static bool read_root(struct reading *reading)
            read_list(reading, values[1], read_policy, (struct gv_limit_rule){.is_prefix = true});
 }
 
+/* libyaml builds a whole document before any of it can be read, so its input ends at the limit. */
+static int feed(void *owner, unsigned char *buffer, size_t room, size_t *len)
+{
+    struct reading *reading = owner;
+    const yaml_document_t *document = &reading->document;
+    size_t left = reading->text.len - reading->fed_bytes;
+    reading->is_too_long =
+        document->nodes.start != NULL && document->nodes.top - document->nodes.start > NODES_MAX;
+    *len = left < room ? left : room;
+    if (*len > 0) {
+        memcpy(buffer, reading->text.data + reading->fed_bytes, *len);
+    }
+    reading->fed_bytes += *len;
+    return !reading->is_too_long;
+}
+
 /* A line "---" begins another document. Leniently, all of them count as one. */
 static bool read_documents(struct reading *reading, yaml_parser_t *parser)
 {
     for (bool has_more = true; has_more;) {
-        if (!yaml_parser_load(parser, &reading->document)) {
+        bool is_loaded = yaml_parser_load(parser, &reading->document) != 0;
+        if (!is_loaded && reading->is_too_long) {
+            report_overflow(reading->loading, GV_ETOOBIG);
+            return false;
+        }
+        if (!is_loaded) {
             yaml_mark_t mark;
             (void)gv_yaml_cause_of_problem(reading->text, parser,
                                            &mark); /* fail() finds it again */
@@ -315,8 +345,7 @@ void gv_limit_file_parse(struct gv_loading *loading, struct gv_slice text, struc
         gv_config_error(loading, "out of memory");
         return;
     }
-    yaml_parser_set_input_string(
-        &parser, (const unsigned char *)(text.len > 0 ? (const char *)text.data : ""), text.len);
+    yaml_parser_set_input(&parser, feed, &reading);
     if (read_documents(&reading, &parser) && !reading.has_default) {
         (void)fail(&reading, (yaml_mark_t){0}, "default_policy is missing", "");
     }

@@ -24,10 +24,24 @@ static void append_message(struct gv_buf *out, const char *kind, const char *for
 void gv_config_error(struct gv_loading *loading, const char *format, ...)
 {
     loading->is_bad = true;
+    loading->error_count += 1;
+    if (loading->error_count == GV_CONFIG_ERRORS_MAX + 1) {
+        gv_config_notice(loading, "further errors are left out");
+    }
+    if (loading->error_count > GV_CONFIG_ERRORS_MAX) {
+        return;
+    }
     va_list args;
     va_start(args, format);
     append_message(loading->err, "error: ", format, args);
     va_end(args);
+}
+
+/* A renewal revokes the keys that it has not read, so errors in other lines must not end it. */
+bool gv_config_is_past_limit(const struct gv_loading *loading)
+{
+    return loading->has_full_list ||
+           (loading->error_count > GV_CONFIG_ERRORS_MAX && loading->renewed == NULL);
 }
 
 void gv_config_notice(struct gv_loading *loading, const char *format, ...)

@@ -292,6 +292,9 @@ static void add_words(struct gv_loading *loading, const struct gv_option *option
         if (word.len > 0) {
             add_word(loading, option, word, named);
         }
+        if (gv_config_is_past_limit(loading)) {
+            return;
+        }
     }
     if (list->count == 0) {
         (void)gv_config_reject_blank(loading, option, "", named);
@@ -338,7 +341,7 @@ static void add_prefill(struct gv_loading *loading, const char *value, const cha
 /* Parse "URL 8998, URL none": several prefill workers in one environment variable. */
 static void add_prefills(struct gv_loading *loading, const char *value, const char *named)
 {
-    while (*value != '\0') {
+    while (*value != '\0' && !gv_config_is_past_limit(loading)) {
         char one[1024];
         value += strspn(value, ", \t\r\n");
         size_t len = strcspn(value, ",\n");
