@@ -275,8 +275,12 @@ void gv_adapter_loading_deinit(struct gv_adapter_loading *loading)
     gv_map_deinit(&loading->refusals);
 }
 
-void gv_adapter_loading_note_engine(const struct gv_health_check *check)
+void gv_adapter_loading_note_engine(const struct gv_health_check *check,
+                                    const struct gv_worker *worker)
 {
+    bool takes_adapters =
+        check->info.has_lora && gv_engine_find(check->info.runtime)->resolves_adapters;
+    gv_wanted_models_note_worker(wanted_of(check->probe), worker, !takes_adapters);
     if (may_resolve(check)) {
         gv_wanted_models_set_open(wanted_of(check->probe), true);
     }

@@ -27,6 +27,7 @@
 
 struct gv_adapter_loading;
 struct gv_health_check;
+struct gv_worker;
 struct gv_probe;
 
 void gv_adapter_loading_init(struct gv_adapter_loading *loading);
@@ -36,7 +37,8 @@ void gv_adapter_loading_deinit(struct gv_adapter_loading *loading);
 
 /** The check has news of its engine. If that takes adapters, requests report their names from now
  * on. */
-void gv_adapter_loading_note_engine(const struct gv_health_check *check);
+void gv_adapter_loading_note_engine(const struct gv_health_check *check,
+                                    const struct gv_worker *worker);
 
 /** After the checks: end the loads that are over, and begin those that requests call for. */
 void gv_adapter_loading_tick(struct gv_probe *probe, uint64_t now_ms);

@@ -287,7 +287,7 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
     }
     gv_health_check_follow_registration(check, worker);
     if (check->is_described) {
-        gv_adapter_loading_note_engine(check);
+        gv_adapter_loading_note_engine(check, worker);
         gv_engine_info_set_up_residency(check);
         report_ignored_models(check);
         update_models(check, worker);
@@ -424,7 +424,7 @@ static void describe_target(const struct gv_health_check *check, const struct gv
 
 static void update_registry(struct gv_health_check *check, const struct gv_worker *worker)
 {
-    gv_adapter_loading_note_engine(check);
+    gv_adapter_loading_note_engine(check, worker);
     check_restart(check, worker);
     report_ignored_models(check);
     describe_target(check, worker);

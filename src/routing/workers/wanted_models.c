@@ -13,6 +13,8 @@ struct entry {
 
 struct gv_wanted_models {
     _Atomic bool is_open;
+    /* By index: mark_of() the worker, which the next one with that index does not inherit; or 0. */
+    _Atomic uint32_t without_resolver[GV_WORKERS_MAX];
     struct gv_mutex lock; /* guards the rest */
     uint64_t last_given, last_taken;
     uint32_t count;
@@ -44,6 +46,23 @@ void gv_wanted_models_set_open(struct gv_wanted_models *wanted, bool is_open)
 bool gv_wanted_models_is_open(const struct gv_wanted_models *wanted)
 {
     return atomic_load_explicit(&wanted->is_open, memory_order_relaxed);
+}
+
+static uint32_t mark_of(const struct gv_worker *worker)
+{
+    return worker->url_hash | 1;
+}
+
+void gv_wanted_models_note_worker(struct gv_wanted_models *wanted, const struct gv_worker *worker,
+                                  bool lacks_resolver)
+{
+    atomic_store(&wanted->without_resolver[worker->index], lacks_resolver ? mark_of(worker) : 0);
+}
+
+bool gv_wanted_models_lacks_resolver(const struct gv_wanted_models *wanted,
+                                     const struct gv_worker *worker)
+{
+    return atomic_load(&wanted->without_resolver[worker->index]) == mark_of(worker);
 }
 
 uint64_t gv_wanted_models_add(struct gv_wanted_models *wanted, struct gv_slice name, bool is_urgent)

@@ -25,6 +25,14 @@ void gv_wanted_models_free(struct gv_wanted_models *wanted);
 void gv_wanted_models_set_open(struct gv_wanted_models *wanted, bool is_open);
 bool gv_wanted_models_is_open(const struct gv_wanted_models *wanted);
 
+/** Note whether the last health check of `worker` has shown that its engine has no LoRA resolver.
+ */
+void gv_wanted_models_note_worker(struct gv_wanted_models *wanted, const struct gv_worker *worker,
+                                  bool lacks_resolver);
+/** false also for a worker that was never checked. */
+bool gv_wanted_models_lacks_resolver(const struct gv_wanted_models *wanted,
+                                     const struct gv_worker *worker);
+
 /** Add `name`, unless it is there already, and return the ticket of its entry. `is_urgent` means
  * that no worker serves it. Returns 0 if there is no room, or no model can have this name. */
 uint64_t gv_wanted_models_add(struct gv_wanted_models *wanted, struct gv_slice name,
