@@ -8,6 +8,7 @@
 #include "grapevine/base/mem_limit.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/form.h"
+#include "proxy/names/hidden_model.h"
 #include "proxy/place/queue/shedding.h"
 #include "proxy/read/upload.h"
 
@@ -98,19 +99,6 @@ static bool has_memory(struct gv_client *client, size_t arrived)
     return false;
 }
 
-/* Could the rest of a form name a second model that its sender may not use, or one that must not
- * reach a LoRA resolver? */
-static bool may_hide_model(const struct gv_client *client)
-{
-    const struct gv_registry_view *view = gv_proxy_view(client->proxy);
-    bool has_choice = false;
-    for (uint32_t i = 0; i < view->count && !has_choice; i++) {
-        has_choice = !gv_worker_has_one_model(&view->workers[i]);
-    }
-    return (has_choice && gv_request_head_has_model_list(client)) ||
-           gv_plan_suspects_resolver(client->proxy->shared);
-}
-
 static bool has_form(const struct gv_client *client)
 {
     static const struct gv_slice form = GV_SLICE("multipart/");
@@ -134,7 +122,7 @@ bool gv_client_can_start(const struct gv_client *client)
     bool is_beginning = body.len >= GV_UPLOAD_FIRST_BYTES && body.len < 4 * GV_UPLOAD_FIRST_BYTES;
     return is_beginning && client->route == GV_ROUTE_WORKER && gv_api_get(client->api)->is_opaque &&
            client->coding == GV_CODING_IDENTITY && client->request_problem == GV_PROBLEM_NONE &&
-           !gv_steering_may_be_object(body) && !may_hide_model(client) &&
+           !gv_steering_may_be_object(body) && !gv_hidden_model_is_possible(client) &&
            (!needs_model(client) ||
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }
