@@ -235,6 +235,7 @@ struct gv_probe {
     const struct gv_probe_events *events;
     void *owner;
     struct gv_timer *tick;              /* owned */
+    struct gv_timer *refill;            /* owned: between ticks, while calls are at their limit */
     struct gv_endpoints *endpoints;     /* owned */
     struct gv_list checks;              /* owned */
     struct gv_health_check **by_index;  /* owned: the same checks, in GV_WORKERS_MAX places */
