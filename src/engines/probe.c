@@ -12,9 +12,9 @@
 #include "grapevine/routing/workers/loopback.h"
 #include <string.h>
 
-#define TICK_MS      100u
-#define FULL_TICK_MS 20u  /* while workers wait for their turn, e.g. all of them after the start */
-#define TRIM_SWEEPS  300u /* between two calls of gv_registry_trim() */
+#define TICK_MS     100u
+#define REFILL_MS   20u  /* while workers wait for their turn, e.g. all of them after the start */
+#define TRIM_SWEEPS 300u /* between two calls of gv_registry_trim() */
 
 /* ---- one check ---- */
 
@@ -138,6 +138,36 @@ static bool tick_all(struct gv_probe *probe, const struct gv_registry_view *view
     return is_full;
 }
 
+/* Calls have ended since there was no room, so the next workers get theirs. Unlike a tick, this
+ * ends when the room is used up, and its cost does not grow with the fleet. */
+static void on_refill(void *owner)
+{
+    struct gv_probe *probe = owner;
+    const struct gv_registry_view *view = gv_registry_acquire(probe->shared->registry);
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX) {
+            gv_timer_start(probe->refill, REFILL_MS, 0);
+            break;
+        }
+        probe->first %= view->count;
+        const struct gv_worker *worker = &view->workers[probe->first++];
+        struct gv_health_check *check = probe->by_index[worker->index];
+        if (check == NULL || worker->state == GV_WORKER_DRAINING ||
+            strcmp(check->url, worker->url) != 0) {
+            continue;
+        }
+        gv_health_check_tick(check);
+        worker = gv_health_check_worker(check);
+        if (worker != NULL) {
+            gv_model_refresh_tick(check, worker);
+            gv_sleep_watch_tick(check, worker);
+            gv_load_poll_tick(check, worker);
+        }
+        gv_probe_release_former_views(probe);
+    }
+    gv_registry_release(probe->shared->registry, view);
+}
+
 static void on_tick(void *owner)
 {
     struct gv_probe *probe = owner;
@@ -158,7 +188,7 @@ static void on_tick(void *owner)
     gv_http_calls_expire(&probe->slow_calls, now_ms);
     gv_http_calls_expire(&probe->silence_calls, now_ms);
     if (tick_all(probe, view)) {
-        gv_timer_start(probe->tick, FULL_TICK_MS, TICK_MS);
+        gv_timer_start(probe->refill, REFILL_MS, 0);
     }
     gv_model_refresh_end(probe);
     gv_adapter_loading_tick(probe, now_ms);
@@ -228,6 +258,7 @@ enum gv_err gv_probe_open(struct gv_loop *loop, const struct gv_probe_shared *sh
         return err;
     }
     err = gv_timer_open(loop, on_tick, probe, &probe->tick);
+    err = err == GV_OK ? gv_timer_open(loop, on_refill, probe, &probe->refill) : err;
     probe->view = gv_registry_acquire(shared->registry);
     if (err != GV_OK) {
         gv_probe_close(probe);
@@ -252,6 +283,7 @@ void gv_probe_close(struct gv_probe *probe)
         return;
     }
     gv_timer_close(probe->tick);
+    gv_timer_close(probe->refill);
     GV_LIST_EACH(&probe->checks, at, following)
     {
         free_check(GV_CONTAINER(at, struct gv_health_check, link));
