@@ -213,6 +213,21 @@ void gv_probe_wake(struct gv_probe *probe)
     gv_timer_start(probe->tick, 0, TICK_MS);
 }
 
+void gv_probe_follow_reload(struct gv_probe *probe, const struct gv_config *former)
+{
+    const struct gv_config *config = probe->shared->config;
+    if (config->health_interval_ms == former->health_interval_ms &&
+        strcmp(config->health_endpoint, former->health_endpoint) == 0 &&
+        config->scaling_engine_requests == former->scaling_engine_requests) {
+        return;
+    }
+    /* Unlike a time that is set here, a suspicion outlasts a check that is under way. */
+    GV_LIST_EACH(&probe->checks, at, following)
+    {
+        gv_load_suspect(probe->shared->load, GV_CONTAINER(at, struct gv_health_check, link)->index);
+    }
+}
+
 const char *gv_probe_model_entry(const struct gv_probe *probe, const char *model)
 {
     return gv_model_entries_find(&probe->models, model);

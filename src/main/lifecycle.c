@@ -154,10 +154,12 @@ static void on_ranks(void *owner, const struct gv_worker *worker, uint32_t count
 static enum gv_rank_routing get_rank_routing(void *owner, const struct gv_worker *worker)
 {
     struct gv_node *node = owner;
-    if (!gv_config_routes_to_ranks(node->config)) {
+    const struct gv_proxy_shared *shared = &node->shared;
+    if (!gv_config_routes_to_ranks(shared->config)) {
         return GV_RANK_ROUTING_OFF;
     }
-    if (!gv_policy_uses_prefix(node->policies[worker->pool]) && node->keyed[worker->pool] == NULL) {
+    if (!gv_policy_uses_prefix(shared->policies[worker->pool]) &&
+        shared->keyed[worker->pool] == NULL) {
         return GV_RANK_ROUTING_POLICY;
     }
     return gv_mesh_routes_to_ranks(node->mesh) ? GV_RANK_ROUTING_ON : GV_RANK_ROUTING_CLUSTER;
@@ -231,7 +233,7 @@ static void on_proxy_closed(void *owner)
 static bool takes_requests(struct gv_node *node)
 {
     const struct gv_registry_view *view = gv_registry_acquire(node->registry);
-    bool takes = gv_readiness_takes_requests(node->config, node->load, view);
+    bool takes = gv_readiness_takes_requests(node->shared.config, node->load, view);
     gv_registry_release(node->registry, view);
     return takes;
 }
@@ -482,22 +484,23 @@ enum gv_err gv_lifecycle_open(struct gv_node *node)
 }
 
 /* Both ports serve the admin API. */
-static void warn_of_open_ports(const struct gv_node *node, const struct gv_addr *http,
-                               const struct gv_addr *metrics)
+void gv_lifecycle_warn_of_open_ports(const struct gv_node *node)
 {
-    const struct gv_config *config = node->config;
+    const struct gv_config *config = node->shared.config;
+    struct gv_addr http = gv_proxy_address(node->proxies[0]);
+    struct gv_addr metrics = gv_admin_address(node->admin);
     bool needs_certificate =
         config->tls_client_ca_paths.count > 0 && strcmp(config->tls_client_auth, "required") == 0;
-    bool is_http_open = !gv_addr_is_loopback(http) && !needs_certificate;
+    bool is_http_open = !gv_addr_is_loopback(&http) && !needs_certificate;
     bool is_metrics_open =
-        !gv_addr_is_loopback(metrics) && config->admin_tls_client_ca_paths.count == 0;
+        !gv_addr_is_loopback(&metrics) && config->admin_tls_client_ca_paths.count == 0;
     char text[GV_ADDR_TEXT_BYTES];
-    if (config->admin_access_mode == GV_ADMIN_ACCESS_CLIENTS && node->tenants == NULL &&
+    if (config->admin_access_mode == GV_ADMIN_ACCESS_CLIENTS && node->shared.tenants == NULL &&
         (is_http_open || is_metrics_open)) {
         /* Event: With `--admin-access clients`, the admin API can be reached from other hosts and
          * requires no key. */
         gv_log(GV_LOG_WARN, "admin.open",
-               GV_STR("addr", gv_addr_format(is_http_open ? http : metrics, text)),
+               GV_STR("addr", gv_addr_format(is_http_open ? &http : &metrics, text)),
                GV_STR("why", "with --admin-access clients, whoever reaches this port can add and "
                              "remove workers"),
                GV_STR("advice", "keep the node on a private network, or give --api-key-file"));
@@ -523,7 +526,7 @@ void gv_lifecycle_begin(struct gv_node *node)
     (void)printf("grapevine %s: node %s http=%s mesh=%s metrics=%s\n", GV_VERSION, node->name, http,
                  mesh, metrics);
     (void)fflush(stdout);
-    warn_of_open_ports(node, &http_addr, &metrics_addr);
+    gv_lifecycle_warn_of_open_ports(node);
     enter(node, GV_NODE_RUNNING, 0);
     gv_start_begin(node);
     gv_timer_start(node->ready_timer, 0, READY_MS);

@@ -62,6 +62,7 @@ struct gv_node {
     struct gv_queues *queues;
     struct gv_waiters *waiters;
     struct gv_abort_log *abort_log;
+    /* Policies, limiters and tenants are those of the start. `shared` has the ones in force. */
     struct gv_policy *policies[GV_POOL_COUNT];
     struct gv_policy *keyed[GV_POOL_COUNT];     /* for requests with a routing key; may be NULL */
     struct gv_concurrency_limiter *concurrency; /* NULL without limits */
@@ -266,6 +267,9 @@ GV_MUST_USE enum gv_err gv_lifecycle_open(struct gv_node *node);
 
 /** All parts are open: print the addresses, and begin to update readiness. */
 void gv_lifecycle_begin(struct gv_node *node);
+
+/** Log it if other hosts can use the admin API without a key. */
+void gv_lifecycle_warn_of_open_ports(const struct gv_node *node);
 
 /** Close the connections without a drain; the service loop ends when they are closed. */
 void gv_lifecycle_abort(struct gv_node *node, int exit_code);

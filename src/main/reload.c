@@ -404,6 +404,11 @@ static void commit(struct reload *reload)
                                   gv_clock_us());
     }
     gv_latest_set(node->latest, shared);
+    gv_probe_follow_reload(node->probe, old);
+    gv_discovery_set_timeouts(node->discovery, shared->config);
+    if (old->admin_access_mode != shared->config->admin_access_mode) {
+        gv_lifecycle_warn_of_open_ports(node);
+    }
     enum gv_err err = tell_mesh(reload);
     if (err != GV_OK) {
         const char *advice =

@@ -86,13 +86,14 @@ bool gv_start_knows_workers(struct gv_node *node)
     bool knows = node->knows_workers;
     bool awaits_names = node->awaits_names;
     uint64_t began_at_ms = node->began_at_ms;
+    const struct gv_config *config = node->shared.config;
     gv_mutex_unlock(&node->lock);
     if (knows || began_at_ms == 0) {
         return knows;
     }
     uint64_t age_ms = gv_clock_us() / 1000 - began_at_ms;
     const struct gv_registry_view *view = gv_registry_acquire(node->registry);
-    knows = judge(node->config, view, age_ms);
+    knows = judge(config, view, age_ms);
     gv_registry_release(node->registry, view);
     knows = knows && (!awaits_names || age_ms >= CHECK_MS) && !is_catching_up(node, age_ms);
     gv_mutex_lock(&node->lock);

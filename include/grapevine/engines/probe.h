@@ -83,6 +83,10 @@ GV_MUST_USE enum gv_err gv_probe_open(struct gv_loop *loop, const struct gv_prob
 /** The registry has changed: look at it now, not at the next tick. */
 void gv_probe_wake(struct gv_probe *probe);
 
+/** The options have replaced `former`. If that changes when a check is due or what it concludes,
+ * all workers are checked now, as after a start. */
+void gv_probe_follow_reload(struct gv_probe *probe, const struct gv_config *former);
+
 /** What an engine says about `model` in /v1/models: a JSON object. NULL: none has said anything.
  * Borrowed until the loop's next turn. */
 const char *gv_probe_model_entry(const struct gv_probe *probe, const char *model);

@@ -344,6 +344,13 @@ enum gv_err gv_discovery_reconfigure(struct gv_discovery *discovery, const struc
     return err != GV_OK ? err : readmitted;
 }
 
+void gv_discovery_set_timeouts(struct gv_discovery *discovery, const struct gv_config *config)
+{
+    if (discovery->kubernetes != NULL) {
+        gv_kubernetes_set_timeouts(discovery->kubernetes, config);
+    }
+}
+
 /* ---- opening and closing ---- */
 
 static enum gv_err open_sources(struct gv_discovery *discovery)

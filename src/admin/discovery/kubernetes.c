@@ -195,6 +195,17 @@ enum gv_err gv_kubernetes_open(const struct gv_kubernetes_options *options,
     return GV_OK;
 }
 
+void gv_kubernetes_set_timeouts(struct gv_kubernetes *kubernetes, const struct gv_config *config)
+{
+    for (enum gv_pod_role role = 0; role < GV_POD_ROLE_COUNT; role++) {
+        kubernetes->watches[role].options.config = config;
+    }
+    for (size_t i = 0; i < kubernetes->pool_count; i++) {
+        kubernetes->pools[i].resource.options.config = config;
+        kubernetes->pools[i].pods.options.config = config;
+    }
+}
+
 void gv_kubernetes_close(struct gv_kubernetes *kubernetes)
 {
     if (kubernetes == NULL) {

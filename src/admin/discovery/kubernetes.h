@@ -30,6 +30,9 @@ struct gv_kubernetes_options {
 GV_MUST_USE enum gv_err gv_kubernetes_open(const struct gv_kubernetes_options *options,
                                            struct gv_kubernetes **kubernetes);
 
+/** As gv_discovery_set_timeouts(). */
+void gv_kubernetes_set_timeouts(struct gv_kubernetes *kubernetes, const struct gv_config *config);
+
 /** NULL is fine. */
 void gv_kubernetes_close(struct gv_kubernetes *kubernetes);
 
