@@ -378,18 +378,32 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
     }
 }
 
+/* An update reads all workers, and in a large fleet some worker changes in every round. A pause
+ * that grows with the fleet keeps the cost of a change the same. */
+static uint64_t least_pause_ms(const struct gv_registry_view *view)
+{
+    uint64_t target_count = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        target_count += 1 + view->workers[i].rank_count;
+    }
+    uint64_t pause_ms = target_count / GV_ESTIMATOR_PAUSE_TARGETS * GV_ESTIMATOR_PAUSE_MS;
+    return pause_ms < GV_ESTIMATOR_INTERVAL_MS ? pause_ms : GV_ESTIMATOR_INTERVAL_MS;
+}
+
 void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms)
 {
     struct gv_registry *registry = estimator->options.registry;
     uint64_t version = gv_registry_version(registry);
-    if (estimator->expire_at_ms > 0 && version == estimator->registry_version &&
-        now_ms < estimator->updated_at_ms + GV_ESTIMATOR_INTERVAL_MS) {
+    uint64_t pause_ms = version == estimator->registry_version ? GV_ESTIMATOR_INTERVAL_MS
+                                                               : estimator->least_pause_ms;
+    if (estimator->expire_at_ms > 0 && now_ms < estimator->updated_at_ms + pause_ms) {
         return;
     }
     estimator->registry_version = version;
     estimator->updated_at_ms = now_ms;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     set_all(estimator, view);
+    estimator->least_pause_ms = least_pause_ms(view);
     gv_registry_release(registry, view);
     if (now_ms >= estimator->expire_at_ms) {
         estimator->expire_at_ms = now_ms + GV_SPEED_MEMORY_MS;

@@ -5,11 +5,13 @@
 #include "grapevine/routing/estimation/estimator.h"
 #include "support/suite.h"
 
+#include <stdio.h>
+
 #define TOLD         UINT64_C(1024) /* blocks */
 #define BLOCK_TOKENS 64
 
 static struct gv_estimator estimator;
-static struct gv_load_prompts remote[2]; /* by worker index */
+static struct gv_load_prompts remote[GV_ESTIMATOR_PAUSE_TARGETS]; /* by worker index */
 static struct gv_estimate last;
 static uint64_t now_ms;
 
@@ -140,7 +142,32 @@ static void an_engine_that_states_no_size_has_that_of_its_peers_until_it_is_meas
     end();
 }
 
-GV_SUITE("routing/estimator",
+/* Returns whether a change of the first worker's capacity shows after `wait_ms`. */
+static bool is_change_seen(uint64_t blocks, uint64_t wait_ms)
+{
+    CU_ASSERT_EQUAL(gv_registry_set_metadata(estimator.options.registry,
+                                             gv_slice_text("http://10.1.1.1"), NULL, NULL,
+                                             blocks * BLOCK_TOKENS),
+                    GV_OK);
+    return capacity_after(wait_ms) == blocks;
+}
+
+static void changes_in_a_large_fleet_share_one_update(void)
+{
+    begin();
+    for (uint32_t count = 2; count <= GV_ESTIMATOR_PAUSE_TARGETS; count++) {
+        CU_ASSERT(is_change_seen(TOLD + count, 0));
+        struct gv_worker worker = {.capacity_tokens = 0};
+        (void)snprintf(worker.url, sizeof worker.url, "http://w%u", count);
+        CU_ASSERT_EQUAL_FATAL(gv_registry_put(estimator.options.registry, &worker), GV_OK);
+    }
+    CU_ASSERT(is_change_seen(2 * TOLD, 0));
+    CU_ASSERT_FALSE(is_change_seen(3 * TOLD, GV_ESTIMATOR_PAUSE_MS - 1));
+    CU_ASSERT_EQUAL(capacity_after(1), 3 * TOLD);
+    end();
+}
+
+GV_SUITE("routing/estimator", GV_CASE(changes_in_a_large_fleet_share_one_update),
          GV_CASE(an_engine_that_states_no_size_has_that_of_its_peers_until_it_is_measured),
          GV_CASE(the_estimate_of_other_nodes_counts_within_bounds),
          GV_CASE(events_outweigh_answers_from_the_next_interval_on),

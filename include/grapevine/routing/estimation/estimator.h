@@ -55,6 +55,10 @@
 
 #define GV_ESTIMATOR_INTERVAL_MS 1000
 #define GV_ESTIMATOR_MODELS_MAX  128 /* further models share the samples of the last one */
+/* A change of the workers brings the next update forward, but to no sooner than this pause for each
+ * full number of so many workers and ranks. */
+#define GV_ESTIMATOR_PAUSE_MS      100
+#define GV_ESTIMATOR_PAUSE_TARGETS 100
 
 /* A worker's estimates before and after one update. */
 struct gv_estimate {
@@ -78,13 +82,15 @@ struct gv_estimator_options {
 /* To begin, set `options` and leave the rest zeroed. */
 struct gv_estimator {
     struct gv_estimator_options options;
+    uint64_t least_pause_ms;   /* after the last update, even if workers change */
     uint64_t registry_version; /* the version that the last update saw */
     uint64_t updated_at_ms;
     uint64_t expire_at_ms; /* when the samples of slow workers next expire; 0: no update yet */
 };
 
 /** Set every worker's capacity and tiers in the tries, and its estimates in the load table. Does so
- * once in GV_ESTIMATOR_INTERVAL_MS and when the registry has changed; may be called more often. */
+ * once in GV_ESTIMATOR_INTERVAL_MS and soon after the registry has changed; may be called more
+ * often. */
 void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms);
 
 #endif
