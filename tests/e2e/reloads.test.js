@@ -9,7 +9,7 @@ import { startEngine, startNode } from './cluster.js';
 import { makeFile, makeFolder, replaceFile } from './files.js';
 import { send } from './requests.js';
 import { answerProbe, listen, sendJson } from './servers.js';
-import { until } from './until.js';
+import { readUntil, until } from './until.js';
 import { bearer, read } from './views.js';
 
 // Responds with the request that it has received.
@@ -173,7 +173,7 @@ const REQUESTS = [
 ];
 
 // These name the request or the node, count, or depend on what earlier requests have left in the caches.
-const VARYING = /^(date|content-length|(x-)?request-id|x-grapevine-(node|match|load|predicted-tokens|dp-rank|rule)|.*-(remaining|reset).*)$/;
+const VARYING = /^(date|content-length|(x-)?request-id|x-grapevine-(prefill-)?(node|match|load|predicted-tokens|dp-rank|rule)|.*-(remaining|reset).*)$/;
 
 // A connection keeps its size limits, so each request has its own.
 const responsesOf = async (node) => {
@@ -200,12 +200,9 @@ const countWorkers = (options) =>
 const start = async (t, options) => {
   const file = makeFile(textOf(options));
   const node = await startNode(t, { hasDefaults: true }, '--threads', '2', '--config', file);
-  const views = await until('the start is over', async () => {
-    const seen = await viewsOf(node, keyFor(options));
-    const isReady = countWorkers(options) > 0 || 'worker_wait_secs' in options;
-    return seen.workers.filter(({ status }) => status === 'ready').length === countWorkers(options)
-      && seen.status.ready && seen.status.isAnnounced === isReady && seen;
-  });
+  const isReady = countWorkers(options) > 0 || 'worker_wait_secs' in options;
+  const views = await readUntil(() => viewsOf(node, keyFor(options)), ({ workers, status }) =>
+    workers.filter((worker) => worker.status === 'ready').length === countWorkers(options) && status.ready && status.isAnnounced === isReady);
   return Object.assign(node, { file, options, views, responses: await responsesOf(node) });
 };
 
