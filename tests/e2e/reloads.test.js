@@ -25,7 +25,8 @@ const [ranks, other, prefill, decode] = await Promise.all([['--dp-size', '2'], [
 const [mirror, provider] = [await startMirror('mirror'), await startMirror('theirs')];
 
 const OPERATOR = 'operator-key';
-const ENGINES = { worker_urls: [ranks.url, mirror] };
+// This process is the mirror too, and may be slow to respond.
+const ENGINES = { worker_urls: [ranks.url, mirror], health_check_timeout_secs: 600 };
 // A reload must not take the last worker from a model.
 const WITH_OTHER = { worker_urls: [ranks.url, mirror, other.url] };
 const OPERATORS = { control_plane_api_keys: [`1:ann:admin:${OPERATOR}`] };
@@ -115,6 +116,7 @@ const CHANGES = {
   decode: [[decode.url, ...other.urls], { ...PAIRS, decode: [decode.url, other.url] }],
   prefill_policy: ['round_robin', PAIRS],
   decode_policy: ['round_robin', PAIRS],
+  health_check_timeout_secs: [1200],
   health_check_endpoint: ['/v1/models'],
   prometheus_require_key: [true],
   log_level: ['debug'],
@@ -201,8 +203,9 @@ const start = async (t, options) => {
   const file = makeFile(textOf(options));
   const node = await startNode(t, { hasDefaults: true }, '--threads', '2', '--config', file);
   const isReady = countWorkers(options) > 0 || 'worker_wait_secs' in options;
-  const views = await readUntil(() => viewsOf(node, keyFor(options)), ({ workers, status }) =>
-    workers.filter((worker) => worker.status === 'ready').length === countWorkers(options) && status.ready && status.isAnnounced === isReady);
+  await readUntil(() => read(node, 'status', keyFor(options)), ({ ready, members, workers }) => ready && members[0].ready === isReady
+    && workers.regular.ready + workers.prefill.ready + workers.decode.ready === countWorkers(options));
+  const views = await viewsOf(node, keyFor(options));
   return Object.assign(node, { file, options, views, responses: await responsesOf(node) });
 };
 
