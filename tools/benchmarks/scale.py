@@ -34,7 +34,8 @@ BODIES: dict[str, Callable[[int, int], dict[str, object]]] = {
 }
 
 
-def seconds_to_start(workers: int) -> float:
+def seconds_to_start(workers: int) -> tuple[float, float]:
+    """The time that has passed, and the CPU time of the node."""
     with processes() as group:
         ports: list[int] = []
         while len(ports) < workers:
@@ -45,15 +46,17 @@ def seconds_to_start(workers: int) -> float:
             lambda: json.loads(ask(node.port, "/readiness") or "{}").get("healthy_workers") == workers
         )
         Connection(node.port).call("POST", CHAT_PATH, chat("hello", max_tokens=1))
-        return time.monotonic() - began
+        return time.monotonic() - began, node.process.cpu_us() / 1e6
 
 
 @DRIVER.part(rounds=1, workers=(4,))
-def startup(rounds: int = 5, workers: tuple[int, ...] = (4, 1600)) -> None:
+def startup(rounds: int = 5, workers: tuple[int, ...] = (4, 160, 1600, 3200)) -> None:
     """From the start of a node until all workers are ready and a request was routed. It is polled every 50 ms."""
     table = Table()
     for count in workers * rounds:
-        table.add(f"{count:,} workers", "startup, s", seconds_to_start(count))
+        took_s, cpu_s = seconds_to_start(count)
+        table.add(f"{count:,} workers", "startup, s", took_s)
+        table.add(f"{count:,} workers", "CPU time, s", cpu_s)
     table.print()
 
 
