@@ -158,7 +158,12 @@ TRAINING = {
         DONE,
         "The same as `POST /workers`.",
         query={"url": BY_URL, "api_key": text("The key of the engine.")},
-        refusals=(BAD_URL, plain(409, "WORKER_ALREADY_EXISTS", "A worker has this URL."), NOT_TAKEN),
+        refusals=(
+            BAD_URL,
+            plain(409, "WORKER_ALREADY_EXISTS", "A worker has this URL."),
+            plain(409, "TOO_MANY_WORKERS", "The node has no place for another worker."),
+            NOT_TAKEN,
+        ),
     ),
     "POST /remove_worker": Operation(
         "removeWorkerByUrl",

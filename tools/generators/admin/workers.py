@@ -363,7 +363,12 @@ WORKERS = {
         "All nodes get the worker. It is the operator's: the lists of nodes neither change nor remove it.",
         body=ref("WorkerSpec"),
         example=EXAMPLE,
-        refusals=(BAD_BODY, plain(409, "WORKER_ALREADY_EXISTS", "A worker has this URL."), NOT_TAKEN),
+        refusals=(
+            BAD_BODY,
+            plain(409, "WORKER_ALREADY_EXISTS", "A worker has this URL."),
+            plain(409, "TOO_MANY_WORKERS", "The node has no place for another worker."),
+            NOT_TAKEN,
+        ),
     ),
     "GET /workers/{id}": Operation(
         "getWorker",
