@@ -53,14 +53,15 @@ static bool find_address(const struct gv_kv_listener *listener, const struct gv_
     if (gv_uri_parse(gv_worker_own_url(worker, loopback), &uri) != GV_OK) {
         return false;
     }
-    int32_t rank = gv_worker_url_rank(worker->url);
     struct gv_cache_told told =
         gv_engine_cache_told(gv_load_cache(listener->options.load, worker->index));
-    struct gv_kv_ports ports = gv_kv_ports_choose(worker, listener->options.ports, told.ports,
-                                                  rank >= 0 ? told.first_rank + (uint32_t)rank : 0);
+    struct gv_kv_ports ports =
+        gv_kv_ports_choose(worker, listener->options.ports, told.ports, told.first_rank);
     *address = (struct gv_kv_address){.events_port = ports.events, .replay_port = ports.replay};
     gv_slice_copy_text(gv_slice_text(uri.host), address->host, sizeof address->host);
-    return ports.events != 0;
+    /* Until its first health check, an engine has not said which ranks it serves. The replay from
+     * another rank's port would be taken for its own. */
+    return ports.events != 0 && (worker->state != GV_WORKER_PENDING || told.rank_count > 0);
 }
 
 static void stop_following(struct gv_kv_listener *listener, uint32_t index)

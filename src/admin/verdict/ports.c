@@ -37,10 +37,7 @@ struct gv_kv_ports gv_findings_event_ports(const struct gv_proxy_shared *shared,
     struct gv_kv_ports option = {.events = 0};
     (void)gv_kv_ports_parse(gv_slice_text(shared->config->kv_events), &option);
     struct gv_cache_told told = gv_engine_cache_told(gv_load_cache(shared->load, target->index));
-    struct gv_uri uri;
-    bool has_rank = gv_uri_parse(gv_slice_text(target->url), &uri) == GV_OK && uri.dp_rank >= 0;
-    return gv_kv_ports_choose(target, option, told.ports,
-                              has_rank ? told.first_rank + (uint32_t)uri.dp_rank : 0);
+    return gv_kv_ports_choose(target, option, told.ports, told.first_rank);
 }
 
 void gv_findings_diagnose_ports(const struct gv_proxy_shared *shared,

@@ -31,12 +31,15 @@ bool gv_kv_ports_of(const struct gv_worker *worker, struct gv_kv_ports *ports)
 }
 
 struct gv_kv_ports gv_kv_ports_choose(const struct gv_worker *worker, struct gv_kv_ports option,
-                                      struct gv_kv_ports reported, uint32_t rank)
+                                      struct gv_kv_ports reported, uint32_t first_rank)
 {
     struct gv_kv_ports given = option;
-    if (!gv_kv_ports_of(worker, &given) && option.events == 0) {
+    bool has_label = gv_kv_ports_of(worker, &given);
+    if (!has_label && option.events == 0) {
         return reported;
     }
+    int32_t named = gv_worker_url_rank(worker->url);
+    uint32_t rank = named >= 0 ? first_rank + (uint32_t)named : has_label ? 0 : first_rank;
     if (given.events == 0 || given.events + rank > UINT16_MAX || given.replay + rank > UINT16_MAX) {
         return (struct gv_kv_ports){.events = 0};
     }

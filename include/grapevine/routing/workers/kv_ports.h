@@ -23,11 +23,12 @@ bool gv_kv_ports_parse(struct gv_slice text, struct gv_kv_ports *ports);
  */
 bool gv_kv_ports_of(const struct gv_worker *worker, struct gv_kv_ports *ports);
 
-/** The ports at which nodes ask a worker for events; zeros: none. Its label comes first, then
- * `option` (--kv-events), and then the `reported` ports. The first two are those of rank 0, so
- * `rank` is added to them. */
+/** The ports at which nodes ask a worker, or one of its ranks, for events; zeros: none. Its label
+ * comes first, then `option` (--kv-events), and then the `reported` ports. The first two are those
+ * of the engine's rank 0, and the ranks at the worker's address begin with `first_rank`. But the
+ * label of a worker that names no rank has that worker's own ports. */
 struct gv_kv_ports gv_kv_ports_choose(const struct gv_worker *worker, struct gv_kv_ports option,
-                                      struct gv_kv_ports reported, uint32_t rank);
+                                      struct gv_kv_ports reported, uint32_t first_rank);
 
 #define GV_KV_PULLS_LABEL "kv_pulls"
 
