@@ -13,9 +13,6 @@
 #include "grapevine/api/prompt.h"
 #include "grapevine/http/splice.h"
 
-/* vLLM: the kv_transfer_params of prefill that ask to keep the KV cache for a decode worker. */
-#define GV_PAIR_PREFILL_PARAMS "{\"do_remote_decode\":true,\"do_remote_prefill\":false}"
-
 /* Limit of requests: Prompts in one request for prefill and decode workers. Beyond: 400
  * `unsupported_value`. */
 #define GV_PAIR_BATCH_MAX     4096
@@ -54,6 +51,13 @@ GV_MUST_USE enum gv_err gv_pair_body(struct gv_slice body,
 GV_MUST_USE enum gv_err gv_pair_split(struct gv_buf *body, struct gv_buf *members);
 
 /**
+ * vLLM: append the kv_transfer_params that ask prefill to keep the KV cache for a decode worker.
+ * The NixlPushConnector and the MooncakeConnector do that only under a `transfer_id`, which decode
+ * must get too. It may be NULL. Errors: as gv_buf_append().
+ */
+GV_MUST_USE enum gv_err gv_pair_prefill_params(const char *transfer_id, struct gv_buf *out);
+
+/**
  * vLLM: append `body` changed for prefill: one token to generate, no stream, nothing to store, and
  * `params`, raw JSON, as kv_transfer_params. Errors: as gv_splice().
  */
@@ -69,10 +73,11 @@ bool gv_pair_is_unfinished(struct gv_slice answer);
 
 /**
  * vLLM: append `body` for decode, with the kv_transfer_params of prefill's `answer`. Where it has
- * none they are null, and decode computes the prompt itself. Errors: as gv_splice().
+ * none they are null, and decode computes the prompt itself. `transfer_id`, which may be NULL, is
+ * added to them unless they have one. Errors: as gv_splice().
  */
 GV_MUST_USE enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer,
-                                            struct gv_buf *out);
+                                            const char *transfer_id, struct gv_buf *out);
 
 /* ---- vLLM's MooncakeConnector, which returns no kv_transfer_params ---- */
 
@@ -84,13 +89,11 @@ GV_MUST_USE enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slic
 void gv_pair_mooncake_address(const char *host, int32_t port,
                               char address[GV_MOONCAKE_ADDRESS_BYTES]);
 
-/** Append the kv_transfer_params for prefill. Errors: as gv_buf_append(). */
-GV_MUST_USE enum gv_err gv_pair_mooncake_params(const char *transfer_id, struct gv_buf *out);
-
 /**
  * Append what takes the place of prefill's answer in gv_pair_decode_body(). `engines` is the answer
- * of the bootstrap service at `address`, and `rank` is that of the prefill worker, or -1.
- * Errors: GV_EINVAL `engines` lacks that rank; those of gv_buf_append().
+ * of the bootstrap service at `address`, and `rank` is the one that prefill was sent to, or -1.
+ * Errors: GV_EINVAL `engines` lacks that rank; GV_ENOTFOUND it has several, and `rank` is -1; those
+ * of gv_buf_append().
  */
 GV_MUST_USE enum gv_err gv_pair_mooncake_answer(const char *transfer_id, const char *address,
                                                 struct gv_slice engines, int32_t rank,

@@ -25,6 +25,10 @@ struct gv_pd_protocol gv_pd_protocol_of_worker(const struct gv_config *config,
                                                const struct gv_registry_view *view,
                                                const struct gv_worker *worker);
 
+/** Must requests name a data-parallel rank of the worker, whatever the policy? With Mooncake,
+ * decode needs the engine id of the rank that has prefilled. */
+bool gv_pd_protocol_needs_rank(const struct gv_config *config, const struct gv_worker *worker);
+
 /** Is the worker known to be of a kind that does not speak the protocol `name`? */
 bool gv_pd_protocol_contradicts(const char *name, const struct gv_worker *worker);
 

@@ -4,6 +4,7 @@
 #include "admin/json_input.h"
 #include "grapevine/api/isolation.h"
 #include "grapevine/api/sample.h"
+#include "grapevine/engines/pd_protocol.h"
 #include "grapevine/proxy/retry.h"
 #include "grapevine/routing/workers/loopback.h"
 
@@ -218,6 +219,12 @@ void gv_exam_set_worker(struct gv_exam_leg *leg, const struct gv_worker *worker)
 /* An engine that chose the rank itself would send a repeated prompt to another cache. */
 int32_t gv_exam_rank(const struct gv_exam_leg *leg)
 {
+    const struct gv_proxy_shared *node = leg->exam->shared->node;
+    if (leg != &leg->exam->own && leg->uri.dp_rank < 0 &&
+        gv_pd_protocol_needs_rank(node->config, leg->worker) &&
+        gv_engine_cache_told(gv_load_cache(node->load, leg->worker->index)).rank_count > 1) {
+        return 0;
+    }
     bool has_ranks = leg == &leg->exam->own && leg->exam->info.dp_size > 1;
     return leg->uri.dp_rank < 0 && has_ranks ? (int32_t)leg->exam->rank : leg->uri.dp_rank;
 }

@@ -338,6 +338,11 @@ static void on_counted_before(struct gv_exam *exam, const struct gv_http_call_re
     send_decode_body(exam);
 }
 
+static const char *transfer_id_of(const struct gv_exam *exam)
+{
+    return has_protocol(exam, "vllm-store") ? NULL : exam->generation.transfer_id;
+}
+
 /* Given the cached tokens of prefill, decode would report those in place of its own. */
 static enum gv_err write_decode_body(struct gv_exam *exam, struct gv_slice answer)
 {
@@ -347,11 +352,11 @@ static enum gv_err write_decode_body(struct gv_exam *exam, struct gv_slice answe
     char *text = has_count ? json_dumps(json, JSON_COMPACT) : NULL;
     json_decref(json);
     gv_buf_clear(&exam->decode_body);
-    enum gv_err err =
-        has_count && text == NULL
-            ? GV_ENOMEM
-            : gv_pair_decode_body(gv_buf_slice(&exam->body),
-                                  has_count ? gv_slice_text(text) : answer, &exam->decode_body);
+    enum gv_err err = has_count && text == NULL
+                          ? GV_ENOMEM
+                          : gv_pair_decode_body(gv_buf_slice(&exam->body),
+                                                has_count ? gv_slice_text(text) : answer,
+                                                transfer_id_of(exam), &exam->decode_body);
     free(text);
     return err;
 }
@@ -426,9 +431,7 @@ static void send_prefill(struct gv_exam *exam, uint64_t transfer_id)
     struct gv_buf body = new_body();
     (void)snprintf(generation->transfer_id, sizeof generation->transfer_id, "%016" PRIx64,
                    transfer_id);
-    enum gv_err err = has_protocol(exam, "vllm-mooncake")
-                          ? gv_pair_mooncake_params(generation->transfer_id, &params)
-                          : gv_buf_append_text(&params, GV_PAIR_PREFILL_PARAMS);
+    enum gv_err err = gv_pair_prefill_params(transfer_id_of(exam), &params);
     if (err == GV_OK) {
         err = gv_pair_prefill_body(generation->api, gv_buf_slice(&exam->body),
                                    gv_buf_slice(&params), &body);

@@ -5,6 +5,8 @@
 #include "grapevine/http/splice.h"
 #include <stdio.h>
 
+#define TRANSFER_ID_BYTES 64
+
 bool gv_pair_is_sequential(const char *protocol)
 {
     return protocol != NULL && strncmp(protocol, "vllm", 4) == 0; /* vllm-store, too */
@@ -118,6 +120,16 @@ static enum gv_err limit_sampling(struct gv_slice body, struct gv_buf *out)
                : GV_OK;
 }
 
+enum gv_err gv_pair_prefill_params(const char *transfer_id, struct gv_buf *out)
+{
+    enum gv_err err =
+        gv_buf_append_text(out, "{\"do_remote_decode\":true,\"do_remote_prefill\":false");
+    if (err == GV_OK && transfer_id != NULL) {
+        err = gv_buf_append_format(out, ",\"transfer_id\":\"gv-%s\"", transfer_id);
+    }
+    return err == GV_OK ? gv_buf_append_text(out, "}") : err;
+}
+
 enum gv_err gv_pair_prefill_body(enum gv_api api, struct gv_slice body, struct gv_slice params,
                                  struct gv_buf *out)
 {
@@ -164,11 +176,25 @@ bool gv_pair_is_unfinished(struct gv_slice answer)
            gv_escape_equals(reason, "\"length\"");
 }
 
-enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer, struct gv_buf *out)
+enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer,
+                                const char *transfer_id, struct gv_buf *out)
 {
     struct gv_splice_field field = {"kv_transfer_params", gv_slice_text("null")};
-    (void)gv_splice_find_set(answer, field.name, &field.value);
-    return gv_splice(body, &field, 1, out);
+    struct gv_slice own_id;
+    if (!gv_splice_find_set(answer, field.name, &field.value) || transfer_id == NULL ||
+        field.value.data[0] != '{' || gv_splice_find_set(field.value, "transfer_id", &own_id)) {
+        return gv_splice(body, &field, 1, out);
+    }
+    char id[TRANSFER_ID_BYTES];
+    (void)snprintf(id, sizeof id, "\"gv-%s\"", transfer_id);
+    struct gv_buf params;
+    gv_buf_init(&params, out->kind, out->max_bytes);
+    enum gv_err err = gv_splice(
+        field.value, &(struct gv_splice_field){"transfer_id", gv_slice_text(id)}, 1, &params);
+    field.value = gv_buf_slice(&params);
+    err = err == GV_OK ? gv_splice(body, &field, 1, out) : err;
+    gv_buf_deinit(&params);
+    return err;
 }
 
 void gv_pair_mooncake_address(const char *host, int32_t port,
@@ -179,23 +205,28 @@ void gv_pair_mooncake_address(const char *host, int32_t port,
                    port > 0 ? (unsigned)port : GV_MOONCAKE_PORT);
 }
 
-enum gv_err gv_pair_mooncake_params(const char *transfer_id, struct gv_buf *out)
+/* The service numbers the ranks as requests do, so each address has its own rank 0. */
+static enum gv_err find_engine(struct gv_slice engines, int32_t rank, struct gv_slice *engine)
 {
-    return gv_buf_append_format(out,
-                                "{\"do_remote_decode\":true,\"do_remote_prefill\":false,"
-                                "\"transfer_id\":\"gv-%s\"}",
-                                transfer_id);
+    char name[16];
+    struct gv_slice other;
+    if (rank < 0 && gv_splice_find(engines, "1", &other)) {
+        return GV_ENOTFOUND;
+    }
+    (void)snprintf(name, sizeof name, "%d", rank < 0 ? 0 : (int)rank);
+    return gv_splice_find(engines, name, engine) ? GV_OK : GV_EINVAL;
 }
 
 enum gv_err gv_pair_mooncake_answer(const char *transfer_id, const char *address,
                                     struct gv_slice engines, int32_t rank, struct gv_buf *out)
 {
-    char name[16];
     struct gv_slice engine;
     struct gv_slice id;
-    (void)snprintf(name, sizeof name, "%d", rank < 0 ? 0 : (int)rank);
-    if (!gv_splice_find(engines, name, &engine) || !gv_splice_find(engine, "engine_id", &id) ||
-        id.len <= 2 || id.data[0] != '"') {
+    enum gv_err err = find_engine(engines, rank, &engine);
+    if (err != GV_OK) {
+        return err;
+    }
+    if (!gv_splice_find(engine, "engine_id", &id) || id.len <= 2 || id.data[0] != '"') {
         return GV_EINVAL;
     }
     return gv_buf_append_format(out,

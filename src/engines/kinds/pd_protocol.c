@@ -36,6 +36,12 @@ struct gv_pd_protocol gv_pd_protocol_of_worker(const struct gv_config *config,
                              gv_slice_text(worker->model_count > 0 ? worker->models[0] : ""));
 }
 
+bool gv_pd_protocol_needs_rank(const struct gv_config *config, const struct gv_worker *worker)
+{
+    const char *given = gv_config_pd_protocol(config, gv_slice_text(gv_worker_first_model(worker)));
+    return worker->pool == GV_POOL_PREFILL && given != NULL && strcmp(given, "vllm-mooncake") == 0;
+}
+
 /* An engine that has shown no kind counts as "openai", and may be any behind a proxy. */
 bool gv_pd_protocol_contradicts(const char *name, const struct gv_worker *worker)
 {

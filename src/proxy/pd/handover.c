@@ -64,6 +64,7 @@ void gv_handover_reset(struct gv_request *request)
         handover->keeps_answer = handover->is_sequential || request->prompt.logprobs;
         handover->is_complete = false;
         handover->has_cache = false;
+        handover->has_transfer_id = false;
         handover->format = request->retry.has_begun ? NULL : request->route->usage;
         if (handover->format != NULL) {
             handover->usage = (struct gv_usage){.piece_count = 0};
@@ -87,7 +88,7 @@ void gv_handover_add(struct gv_handover *handover, struct gv_slice bytes)
  * store that both share, or computes the prompt again: the answer is right either way, so the
  * request goes on, and the log says what may be wrong.
  */
-static void report_lost_prefill(struct gv_request *request)
+static void report_lost_prefill(struct gv_request *request, const char *advice)
 {
     const struct gv_endpoint *prefill = request->legs[GV_LEG_PREFILL].endpoint;
     if (!request->proxy->warned_of_lost_prefill) {
@@ -95,10 +96,18 @@ static void report_lost_prefill(struct gv_request *request)
         /* Event: A prefill worker of vLLM returns nothing with which decode could fetch its KV
          * cache. Each thread logs it once. */
         gv_log(GV_LOG_ERROR, "pair.lost_prefill", GV_STR("worker", prefill->url),
-               GV_STR("advice", "it returns no kv_transfer_params, so decode may recompute each "
-                                "prompt: use the NixlConnector, or --pd-protocol vllm-mooncake, or "
-                                "vllm-store where both share a KV store"));
+               GV_STR("advice", advice));
     }
+}
+
+void gv_handover_lose_rank(struct gv_request *request)
+{
+    request->handover->has_cache = false;
+    gv_transfer_id_note(request, false);
+    report_lost_prefill(
+        request,
+        "it chooses among its data-parallel ranks itself, so decode recomputes the prompt: "
+        "the MooncakeConnector needs --rank-routing, and the engine's metrics");
 }
 
 /* The kv_transfer_params of a batch are not used, see request_body.c: decode computes its prompts.
@@ -110,11 +119,21 @@ bool gv_handover_is_ready(struct gv_request *request)
     if (request->plan.batch_size > 1 || (!hands_over && !gv_pair_is_unfinished(answer))) {
         return true;
     }
-    if (!hands_over && strcmp(request->plan.pd_protocol, "vllm") == 0) {
-        report_lost_prefill(request);
-    }
     request->handover->has_cache = true;
-    return !gv_mooncake_is_used(request->plan.pd_protocol);
+    if (gv_mooncake_is_used(request->plan.pd_protocol)) {
+        if (!request->handover->has_transfer_id) {
+            gv_handover_lose_rank(request);
+        }
+        return !request->handover->has_transfer_id;
+    }
+    gv_transfer_id_note(request, hands_over);
+    if (!hands_over && strcmp(request->plan.pd_protocol, "vllm") == 0) {
+        report_lost_prefill(request,
+                            "it returns no kv_transfer_params, so decode may recompute each "
+                            "prompt: use the NixlConnector, or --pd-protocol vllm-mooncake, or "
+                            "vllm-store where both share a KV store");
+    }
+    return true;
 }
 
 /* ---- the retry after a failed handover ---- */

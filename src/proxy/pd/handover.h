@@ -36,6 +36,7 @@ struct gv_handover {
     bool keeps_answer;     /* `answer` is needed, and all bytes so far have fitted into it */
     bool is_complete;      /* prefill has answered */
     bool has_cache;        /* vLLM: decode gets a KV cache that prefill has computed */
+    bool has_transfer_id;  /* vLLM: see transfer_id.c */
 };
 
 /** Set request->handover for a plan with two legs; `members` are moved. Errors: GV_ENOMEM. */
@@ -85,11 +86,26 @@ static inline bool gv_handover_is_sequential(const struct gv_request *request)
  * (mooncake.h). */
 bool gv_handover_is_ready(struct gv_request *request);
 
+/** Mooncake: the node does not know which rank of the prefill engine has the KV cache, so it
+ * computes the prompt itself. */
+void gv_handover_lose_rank(struct gv_request *request);
+
 /** May the retry use the worker with this registry index, although it has just reported a failed
  * handover? That is allowed because its partner may be at fault (blame.h). */
 bool gv_handover_may_reuse_worker(const struct gv_request *request, uint32_t index);
 
 /** Let the query for a retry prefer the workers that were chosen after a failed handover. */
 void gv_handover_steer(const struct gv_request *request, struct gv_placement_query *query);
+
+/* ---- vLLM: transfer_id.c ---- */
+
+/** Decide whether the attempt has a transfer id, once its prefill worker is picked. */
+void gv_transfer_id_choose(struct gv_request *request);
+
+/** The id of this attempt, borrowed; NULL: it has none. */
+const char *gv_transfer_id_of(const struct gv_request *request);
+
+/** Record whether decode can learn where the KV cache of this attempt is. */
+void gv_transfer_id_note(struct gv_request *request, bool is_used);
 
 #endif

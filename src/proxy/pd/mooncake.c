@@ -13,7 +13,6 @@
 #define TIMEOUT_MS   5000u
 #define ANSWER_BYTES (256u * 1024) /* some 200 bytes for each rank */
 #define PARAMS_BYTES 4096u
-#define ID_DIGITS    16u /* at the end of an attempt's id */
 
 struct gv_mooncake {
     struct gv_http_client *client; /* owned */
@@ -24,6 +23,7 @@ struct gv_mooncake_query {
     struct gv_list link;
     struct gv_request *request;        /* borrowed; NULL once it has ended */
     struct gv_mooncake_query **holder; /* borrowed: the request's pointer to this query */
+    const char *transfer_id;           /* borrowed from the request */
     gv_mooncake_fn on_done;
     int32_t rank;                            /* of the prefill worker; -1: it has none */
     char address[GV_MOONCAKE_ADDRESS_BYTES]; /* of the bootstrap service, as a URL */
@@ -70,17 +70,6 @@ void gv_mooncake_close(struct gv_mooncake *mooncake)
     gv_mem_free(GV_MEM_NET, mooncake);
 }
 
-/* The random part of the attempt's id, which is new for every attempt. */
-static const char *transfer_id(const struct gv_request *request)
-{
-    return request->ids.attempt + strlen(request->ids.attempt) - ID_DIGITS;
-}
-
-enum gv_err gv_mooncake_prefill_params(const struct gv_request *request, struct gv_buf *out)
-{
-    return gv_pair_mooncake_params(transfer_id(request), out);
-}
-
 /* ---- which engine is it? ---- */
 
 /* Addresses are for the log, not for clients. */
@@ -110,9 +99,14 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         return;
     }
     *query->holder = NULL;
-    if (response->status != 200 ||
-        gv_pair_mooncake_answer(transfer_id(request), query->address, response->body, query->rank,
-                                &answer) != GV_OK) {
+    enum gv_err err = response->status == 200
+                          ? gv_pair_mooncake_answer(query->transfer_id, query->address,
+                                                    response->body, query->rank, &answer)
+                          : GV_EINVAL;
+    if (err == GV_ENOTFOUND) { /* an engine without metrics has not said that it has ranks */
+        err = gv_buf_append_text(&answer, "{\"kv_transfer_params\":null}");
+    }
+    if (err != GV_OK) {
         gv_buf_clear(&answer);
         report_failure(query, gv_cause_name(response->cause), response->status);
     }
@@ -139,8 +133,8 @@ static void find_addresses(struct gv_request *request, char own[GV_MOONCAKE_ADDR
     gv_pair_mooncake_address(host, port, of_decode);
 }
 
-bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
-                     gv_mooncake_fn on_done)
+bool gv_mooncake_ask(struct gv_request *request, const char *transfer_id,
+                     struct gv_mooncake_query **holder, gv_mooncake_fn on_done)
 {
     struct gv_mooncake *mooncake = request->proxy->mooncake;
     const struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
@@ -149,6 +143,7 @@ bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **hold
     if (err == GV_OK) {
         gv_list_init(&query->link);
         query->request = request;
+        query->transfer_id = transfer_id;
         query->on_done = on_done;
         query->rank = gv_leg_rank(leg);
         struct gv_worker service = {.index = leg->worker, .engine = leg->worker};

@@ -9,6 +9,9 @@
  *     bootstrap service ---> engine_id
  *     decode <--- transfer_id, engine_id, address of the bootstrap service
  *
+ * Each data-parallel rank has its own engine id. So the node chooses the prefill rank under every
+ * policy (pd_protocol.h). Where it cannot, it guesses no id, and decode computes the prompt.
+ *
  * One thread.
  */
 #ifndef GV_PROXY_MOONCAKE_H
@@ -21,8 +24,8 @@ struct gv_mooncake;
 struct gv_mooncake_query;
 
 /** Receives the result of gv_mooncake_ask(). `answer` is a JSON object with kv_transfer_params, and
- * takes the place of prefill's response. It is empty if the query has failed, and the endpoint of
- * the prefill worker then has the error text. */
+ * takes the place of prefill's response. They are null if the rank is not known. It is empty if the
+ * query has failed, and the endpoint of the prefill worker then has the error text. */
 typedef void (*gv_mooncake_fn)(struct gv_request *request, struct gv_slice answer);
 
 /** Is --pd-protocol vllm-mooncake set? */
@@ -34,16 +37,11 @@ GV_MUST_USE enum gv_err gv_mooncake_open(struct gv_proxy *proxy, struct gv_moonc
 /** After the last request has ended. NULL is fine. */
 void gv_mooncake_close(struct gv_mooncake *mooncake);
 
-/** Write the kv_transfer_params for the prefill worker of this attempt. Errors: as gv_buf_append().
- */
-GV_MUST_USE enum gv_err gv_mooncake_prefill_params(const struct gv_request *request,
-                                                   struct gv_buf *out);
-
 /** Ask the bootstrap service for the id of the engine that has computed the prompt. `*holder`
  * points to the query until `on_done` or gv_mooncake_forget() is called. Returns false if the query
  * could not be sent; `on_done` is not called then. */
-bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
-                     gv_mooncake_fn on_done);
+bool gv_mooncake_ask(struct gv_request *request, const char *transfer_id,
+                     struct gv_mooncake_query **holder, gv_mooncake_fn on_done);
 
 /** Detach `*query`, if there is one, so that its callback is not called, and set it to NULL. */
 void gv_mooncake_forget(struct gv_mooncake_query **query);

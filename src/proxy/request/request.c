@@ -15,6 +15,7 @@
  * One thread: the loop of the proxy. The memory of a request that has finished is reused only at
  * the end of the loop's turn, and until then the state machine ignores its events.
  */
+#include "grapevine/api/pair.h"
 #include "grapevine/proxy/telemetry/wait_census.h"
 #include "proxy/continuation/body_memory.h"
 #include "proxy/continuation/inquiry_calls.h"
@@ -162,6 +163,9 @@ static void send_decode(struct gv_request *request, struct gv_slice answer)
 static void on_mooncake(struct gv_request *request, struct gv_slice answer)
 {
     if (answer.len > 0) {
+        if (!gv_pair_hands_over(answer)) {
+            gv_handover_lose_rank(request);
+        }
         send_decode(request, answer);
     } else {
         gv_request_report(request, gv_leg_events_broke(request, GV_LEG_PREFILL, GV_CAUSE_BAD));
@@ -172,7 +176,8 @@ static void on_prefilled(struct gv_request *request)
 {
     if (gv_handover_is_ready(request)) {
         send_decode(request, gv_handover_answer(request->handover));
-    } else if (!gv_mooncake_ask(request, &request->handover->query, on_mooncake)) {
+    } else if (!gv_mooncake_ask(request, gv_transfer_id_of(request), &request->handover->query,
+                                on_mooncake)) {
         on_mooncake(request, gv_slice_of(NULL, 0));
     }
 }

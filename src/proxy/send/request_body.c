@@ -10,7 +10,6 @@
 #include "grapevine/routing/workers/loopback.h"
 #include "proxy/names/adapters/adapter_spelling.h"
 #include "proxy/pd/handover.h"
-#include "proxy/pd/mooncake.h"
 #include "proxy/place/leg_ranks.h"
 #include "proxy/send/provider_fields.h"
 #include "proxy/send/pulling.h"
@@ -258,9 +257,8 @@ static enum gv_err make_prefill(struct gv_request *request)
     struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
     struct gv_buf params;
     gv_buf_init(&params, GV_MEM_REQUEST, PARAMS_BYTES);
-    enum gv_err err = gv_mooncake_is_used(request->plan.pd_protocol)
-                          ? gv_mooncake_prefill_params(request, &params)
-                          : gv_buf_append_text(&params, GV_PAIR_PREFILL_PARAMS);
+    gv_transfer_id_choose(request);
+    enum gv_err err = gv_pair_prefill_params(gv_transfer_id_of(request), &params);
     gv_buf_clear(&leg->added);
     if (err == GV_OK) {
         err = gv_pair_prefill_body(request->client->api, gv_buf_slice(&request->handover->members),
@@ -301,8 +299,8 @@ enum gv_err gv_request_body_make_decode(struct gv_request *request, struct gv_sl
         answer.len = 0;
     }
     gv_buf_clear(&leg->added);
-    enum gv_err err =
-        gv_pair_decode_body(gv_buf_slice(&request->handover->members), answer, &leg->added);
+    enum gv_err err = gv_pair_decode_body(gv_buf_slice(&request->handover->members), answer,
+                                          gv_transfer_id_of(request), &leg->added);
     return err == GV_OK ? put_in_front(request, leg, &leg->added) : err;
 }
 

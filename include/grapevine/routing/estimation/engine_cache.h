@@ -34,6 +34,9 @@ struct gv_cache_told {
     /* The engine reports full attention. Otherwise it may have a sliding window or a recurrent
      * state, and resume a prompt only where an earlier one ended. */
     bool has_full_attention;
+    /* It decodes speculatively. With EAGLE or MTP, vLLM 0.32 computes the last block of each hit
+     * again, because the draft model needs its hidden states. */
+    bool may_drop_block;
     uint32_t rank_count;     /* data-parallel ranks that the worker stands for; 0 counts as 1 */
     uint16_t first_rank;     /* of its host, if the engine spans several */
     uint16_t bootstrap_port; /* where decode workers fetch the KV cache; 0: not reported */
@@ -81,6 +84,13 @@ struct gv_cache_size {
     uint64_t off_weight; /* number of answers that suggest that prefix caching is off */
 };
 
+/* What came of the requests that asked a prefill engine to keep a KV cache under a transfer id. */
+enum gv_transfer_ids {
+    GV_TRANSFER_IDS_UNTRIED = 0,
+    GV_TRANSFER_IDS_UNUSED, /* decode could not learn where that KV cache is */
+    GV_TRANSFER_IDS_USED
+};
+
 struct gv_engine_cache {
     _Atomic uint32_t news[GV_CACHE_NEWS_SLOTS], news_total; /* a ring of gv_cache_news.samples */
     _Atomic uint32_t fresh_count; /* samples of all nodes since the histogram last aged */
@@ -95,6 +105,7 @@ struct gv_engine_cache {
      * the stamps `flushed_after` and `missed_at` would explain them all. `run` has their
      * classes, and `missed_at` is when the first of them was sent. */
     _Atomic uint32_t run[GV_CACHE_RUN_MAX], run_count, flushed_after, missed_at;
+    _Atomic uint64_t transfer_ids; /* gv_tries_emptied_at() << 2 | enum gv_transfer_ids */
     GV_PUBLISHED(struct gv_cache_told) reported;
     GV_PUBLISHED(struct gv_cache_events) events;
     /* Only the estimator's thread uses these. */
@@ -151,6 +162,15 @@ uint64_t gv_engine_cache_usable(const struct gv_engine_cache *cache, uint64_t ca
 
 /** Record an answer with any cached token, which shows that prefix caching is on. */
 void gv_engine_cache_note_caching(struct gv_engine_cache *cache);
+
+/** What is known of transfer ids since `emptied_at`, which is gv_tries_emptied_at(). A restart may
+ * bring another connector. */
+enum gv_transfer_ids gv_engine_cache_transfer_ids(const struct gv_engine_cache *cache,
+                                                  uint32_t emptied_at);
+
+/** Add to that. Once an id has been used, a single request does not change the result. */
+void gv_engine_cache_note_transfer_id(struct gv_engine_cache *cache, uint32_t emptied_at,
+                                      enum gv_transfer_ids outcome);
 
 /* ---- the size ---- */
 

@@ -458,3 +458,18 @@ int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int3
     uint32_t reported = gv_engine_cache_told(cache).bootstrap_port;
     return given > 0 || reported == 0 ? given : (int32_t)reported;
 }
+
+enum gv_transfer_ids gv_engine_cache_transfer_ids(const struct gv_engine_cache *cache,
+                                                  uint32_t emptied_at)
+{
+    uint64_t known = cache->transfer_ids;
+    return known >> 2 == emptied_at ? (enum gv_transfer_ids)(known & 3) : GV_TRANSFER_IDS_UNTRIED;
+}
+
+void gv_engine_cache_note_transfer_id(struct gv_engine_cache *cache, uint32_t emptied_at,
+                                      enum gv_transfer_ids outcome)
+{
+    if (gv_engine_cache_transfer_ids(cache, emptied_at) < outcome) {
+        cache->transfer_ids = (uint64_t)emptied_at << 2 | outcome;
+    }
+}
