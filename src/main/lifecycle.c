@@ -9,6 +9,7 @@
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
+#include "grapevine/engines/pd_protocol.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/proxy/readiness.h"
 #include "main/notify.h"
@@ -159,7 +160,7 @@ static enum gv_rank_routing get_rank_routing(void *owner, const struct gv_worker
         return GV_RANK_ROUTING_OFF;
     }
     if (!gv_policy_uses_prefix(shared->policies[worker->pool]) &&
-        shared->keyed[worker->pool] == NULL) {
+        shared->keyed[worker->pool] == NULL && !gv_pd_protocol_needs_rank(shared->config, worker)) {
         return GV_RANK_ROUTING_POLICY;
     }
     return gv_mesh_routes_to_ranks(node->mesh) ? GV_RANK_ROUTING_ON : GV_RANK_ROUTING_CLUSTER;

@@ -129,6 +129,14 @@ static uint32_t sibling_load(const struct gv_placement *placement, const struct 
     return others > 0 ? (uint32_t)others : 0;
 }
 
+/* With Mooncake, decode must know which rank has prefilled. */
+static bool needs_rank(const struct gv_eligibility *search)
+{
+    const char *protocol = search->query->plan->pd_protocol;
+    return gv_eligibility_pool(search) == GV_POOL_PREFILL && protocol != NULL &&
+           strcmp(protocol, "vllm-mooncake") == 0;
+}
+
 /* Let the policy choose among the targets of the eligible workers. */
 static enum gv_pick_result decide(const struct gv_eligibility *search,
                                   struct gv_reservation *reservation)
@@ -136,7 +144,8 @@ static enum gv_pick_result decide(const struct gv_eligibility *search,
     struct gv_decision *decision = &reservation->decision;
     struct gv_policy *policy =
         policy_of(search->placement, gv_eligibility_pool(search), search->query->routing_key);
-    uint32_t count = gv_eligibility_candidates(search, gv_policy_uses_prefix(policy));
+    uint32_t count =
+        gv_eligibility_candidates(search, gv_policy_uses_prefix(policy) || needs_rank(search));
     struct gv_policy_request request = request_of(search, count);
     gv_policy_decide(policy, &request, decision);
     if (decision->rule == GV_RULE_NONE) {
