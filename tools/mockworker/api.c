@@ -254,6 +254,11 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
             (unsigned long long)options->engine.host_tokens, (unsigned)rank) != GV_OK) {
         return GV_ENOMEM;
     }
+    if (options->engine.drops_last_block &&
+        gv_buf_append_format(out, "vllm:spec_decode_num_drafts_total{engine=\"%u\"} 0.0\n",
+                             (unsigned)rank) != GV_OK) {
+        return GV_ENOMEM;
+    }
     return gv_buf_append_format(
         out,
         "vllm:cache_config_info{block_size=\"%u\",enable_prefix_caching=\"%s\",engine=\"%u\","

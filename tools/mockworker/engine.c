@@ -138,6 +138,9 @@ static uint64_t resume(const struct engine *engine, struct engine_job *job, uint
     job->checkpoints[0] = cached;
     job->checkpoints[1] = blocks_of(engine, job, job->request.prompt_tokens - 1);
     job->checkpoints[2] = blocks_of(engine, job, job->request.prompt_tokens);
+    for (size_t i = 1; i <= 2 && engine->limits.drops_last_block; i++) {
+        job->checkpoints[i] -= job->checkpoints[i] > 0;
+    }
     for (; cached > 0; cached--) {
         uint64_t hash = checkpoint_hash(job, cached, 0);
         if (gv_map_find(&engine->cache, key_of(&hash)) != NULL) {
@@ -205,6 +208,7 @@ static uint64_t hold(void *cache, struct sched_request *request)
     while (there < most && gv_map_find(&engine->cache, key_of(&job->blocks[there])) != NULL) {
         there += 1;
     }
+    there -= there > 0 && engine->limits.drops_last_block;
     if (engine->limits.checkpoint_blocks > 0) {
         there = resume(engine, job, there);
     }

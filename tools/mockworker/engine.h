@@ -25,6 +25,7 @@ struct engine_limits {
     struct sched_limits batch;
     uint64_t host_tokens;       /* of the second tier; 0: there is none */
     uint32_t checkpoint_blocks; /* see profile_checkpoint_blocks() */
+    bool drops_last_block;      /* of each hit on the device, as vLLM 0.32 does with MTP */
 };
 
 /* When SGLang's HiCache writes a block to its store. */

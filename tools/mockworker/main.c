@@ -93,6 +93,8 @@ static const struct flag flags[] = {
      .u32 = &given.event_tokens, .on = &has_event_tokens, .min = 1, .max = 0x1p20},
     {"--block-tokens N", "tokens per cached block (16)", .u32 = &given.engine.block_tokens,
      .on = &has_block_tokens, .min = 1, .max = 0x1p20},
+    {"--mtp", "vllm: compute the last block of each hit again, as version 0.32 does with MTP",
+     .on = &given.engine.drops_last_block},
     {"--bytes-per-token N", "bytes of prompt that are a token (4)",
      .u32 = &given.engine.bytes_per_token, .min = 1, .max = 1024},
     {"--capacity-tokens N", "tokens the prefix cache holds at most; 0: no cache (524288)",

@@ -92,6 +92,7 @@ struct gv_engine_info {
     bool is_cache_off;       /* prefix caching is disabled */
     bool reports_cached;     /* it says that its answers count cached tokens, if there are any */
     bool has_peer_tier;      /* it can pull prefixes from other engines, and serve them */
+    bool may_drop_block;     /* as in struct gv_cache_told */
     uint16_t bootstrap_port; /* where a prefill engine hands over KV caches; 0: unknown */
     bool generates_text;     /* it says so; asked only for ranks of SGLang */
     bool sends_events_away;  /* it connects to another host with its KV cache events */

@@ -125,6 +125,7 @@ struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int
                                  .farthest = info->farthest,
                                  .block_tokens = info->block_tokens,
                                  .has_full_attention = info->has_full_attention,
+                                 .may_drop_block = info->may_drop_block,
                                  .rank_count = rank_count,
                                  .first_rank = info->first_rank,
                                  .bootstrap_port =

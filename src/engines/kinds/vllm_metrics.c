@@ -171,6 +171,7 @@ static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
     info->has_peer_tier = false;
     info->has_connector_hits = false;
     info->has_store = false;
+    info->may_drop_block = gv_slice_find(text, gv_slice_text("vllm:spec_decode_")) != NULL;
     while (gv_scrape_next(&text, &sample)) {
         if (gv_slice_is(sample.name, "vllm:cache_config_info")) {
             read_cache_config(info, &sample);
