@@ -17,6 +17,7 @@ struct setting {
     struct chat_template form;
     enum attention attention;
     uint32_t page_tokens;
+    bool drops_page; /* the last one of each hit, as with MTP */
     uint32_t node_count;
     uint32_t dialog_kinds; /* a bit for each */
     uint64_t held_tokens, told_tokens;

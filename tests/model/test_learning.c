@@ -252,6 +252,7 @@ static void start(struct running *running, struct session *session, struct node 
     session->sent_at_s = now_s();
     paged_cache_store(&run.engine, names, count, ends, now_s());
     gv_placement_first_output(&node->placement, &running->reservation);
+    cached -= run.setting.drops_page && cached > 0 ? page : 0;
     running->answer = (struct gv_placement_answer){
         .prompt_tokens = tokens, .cached_tokens = cached, .has_cached = true};
 }
@@ -422,6 +423,25 @@ static void engine_that_holds_what_it_reports_is_believed_at_every_moment(void)
     for_engines(12, check_honest);
 }
 
+static void check_dropped_page(uint64_t seed)
+{
+    struct setting setting = draw(seed);
+    setting.page_tokens = seed % 2 == 0 ? 528 : 1648;
+    setting.attention = ATTENTION_MAMBA;
+    setting.drops_page = true;
+    setting.told_tokens = setting.held_tokens = 4000000;
+    setting.reach = 0.05;
+    setting.refused = 0;
+    begin(setting);
+    serve(NODE_REQUESTS / 3);
+    conclude(was_believed() && run.emptied_count == 0);
+}
+
+static void engine_that_drops_the_last_page_of_each_hit_is_believed(void)
+{
+    for_seeds(12, check_dropped_page);
+}
+
 /* After the flush, one node gets one request at a time, so that each is answered before the next is
  * counted. An engine without full attention misses some prompts anyway if the template changes
  * their end, so it takes more there. */
@@ -501,6 +521,7 @@ static void size_of_an_engine_that_reports_none_is_found(void)
 
 GV_SUITE("model/learning", GV_CASE(engine_that_holds_what_it_reports_is_believed_at_every_moment),
          GV_CASE(emptied_engine_is_noticed_within_five_known_prompts_and_keeps_its_size),
+         GV_CASE(engine_that_drops_the_last_page_of_each_hit_is_believed),
          GV_CASE(half_the_reported_size_is_found),
          GV_CASE(four_times_the_reported_size_is_found_and_is_no_tier),
          GV_CASE(size_of_an_engine_that_reports_none_is_found))

@@ -65,7 +65,10 @@ static enum gv_cache_finding classify(const struct observation *seen)
      * and engines do not cache an incomplete last page. */
     double begin = seen->from + seen->block;
     double end = seen->upto - page;
-    if (seen->cached <= 0 && end >= PAGE_TOKENS_USUAL) {
+    /* An engine may also compute the last whole page again, as vLLM 0.32 does with EAGLE or MTP. A
+     * hybrid model's page can be most of a prompt, so a miss must lack more than that. */
+    double sure_end = end - seen->engine.block_tokens;
+    if (seen->cached <= 0 && sure_end >= PAGE_TOKENS_USUAL) {
         return GV_FOUND_MISS;
     }
     if (end - begin < PAGE_TOKENS_USUAL) {
@@ -73,7 +76,9 @@ static enum gv_cache_finding classify(const struct observation *seen)
     }
     double share = (seen->cached - begin) / (end - begin);
     if (share < NEARLY_ALL) {
-        return share <= 1 - NEARLY_ALL ? GV_FOUND_MISS : GV_FOUND_UNCLEAR;
+        bool is_miss = sure_end - begin >= PAGE_TOKENS_USUAL &&
+                       seen->cached - begin <= (1 - NEARLY_ALL) * (sure_end - begin);
+        return is_miss ? GV_FOUND_MISS : GV_FOUND_UNCLEAR;
     }
     /* If the chat template drops text, such as earlier reasoning, all estimated positions are too
      * low, and a cached system prompt alone could look like a hit. So a hit must also exceed the
@@ -152,7 +157,7 @@ static void note_fill(const struct observation *seen, enum gv_cache_finding find
 static double reusable(const struct observation *seen)
 {
     double page = fmax(seen->engine.block_tokens, 1);
-    return floor(seen->upto / page) * page;
+    return fmax(floor(seen->upto / page) - seen->engine.may_drop_block, 0) * page;
 }
 
 /* Without a count of cached tokens, only an early first token decides; see outcomes.h. */
