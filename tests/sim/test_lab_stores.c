@@ -29,6 +29,7 @@ static void added_engines_have_their_share_in_the_fifth_turn(void)
     GV_ASSERT_THAT(mean_of("early_added_share", load, STORE), >=, 0.8);
     GV_ASSERT_THAT(mean_of("early_added_share", load, ""), <, 0.8);
     GV_ASSERT_THAT(mean_of("early_added_share", load, STORE LIGHT "--store-label a"), >=, 0.8);
+    GV_ASSERT_THAT(mean_of("early_added_share", load, STORE LIGHT), >=, 0.8);
     GV_ASSERT_THAT(mean_of("early_added_share", load, STORE LIGHT "--store-label off"), <, 0.8);
 }
 

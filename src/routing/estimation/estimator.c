@@ -346,8 +346,11 @@ static void add_peer(const struct gv_estimator_options *options, const struct gv
     struct gv_batch_limit limit = gv_batch_limit_of(options->load, target->index);
     model->slots[target->pool] += limit.is_own ? limit.requests : 0;
     model->limited[target->pool] += limit.is_own;
+    /* vLLM shows a connector only after a lookup, which a load poll sees first. */
+    struct gv_load_report report;
     model->has_store[target->pool] |=
-        gv_engine_cache_told(gv_load_cache(options->load, target->index)).has_store;
+        gv_engine_cache_told(gv_load_cache(options->load, target->index)).has_store ||
+        (gv_load_heard(options->load, target->index, &report) && report.has_store);
     if (gv_load_belief(options->load, target->index).cache_source > GV_SOURCE_PEERS) {
         model->blocks[target->pool] += gv_tries_worker_capacity(options->tries, target->index);
         model->sized[target->pool] += 1;
@@ -402,6 +405,7 @@ void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms)
     estimator->registry_version = version;
     estimator->updated_at_ms = now_ms;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
+    gv_stores_check_peer_ports(estimator->options.load, view);
     set_all(estimator, view);
     estimator->least_pause_ms = least_pause_ms(view);
     gv_registry_release(registry, view);

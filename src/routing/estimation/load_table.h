@@ -81,6 +81,7 @@ struct cell {
     _Atomic uint64_t own_store_reading;
     _Atomic uint64_t store_reading; /* to be saved, or known before the worker's store is */
     _Atomic uint64_t contacts[CONTACT_WORDS]; /* its peers in pulls: a bit each, by index */
+    _Atomic bool shares_peer_port;            /* see gv_store_can_serve() */
     struct gv_outcomes outcomes;
     struct gv_swap_state swap;
     struct gv_engine_cache cache;

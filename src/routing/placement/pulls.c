@@ -33,6 +33,7 @@ static struct gv_kv_pull introduce(struct gv_load_table *load, const struct gv_r
         {
             if (peer->index != worker && peer->state == GV_WORKER_READY &&
                 gv_store_number(load, peer->index) == gv_store_number(load, worker) &&
+                gv_store_can_serve(load, peer->index) &&
                 note_connection(load, worker, peer->index)) {
                 return (struct gv_kv_pull){GV_PULL_INTRODUCTION, peer->index};
             }

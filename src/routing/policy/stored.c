@@ -35,7 +35,7 @@ static struct holder find_sighting(const struct gv_policy *policy,
                    &seen.worker, 1, &depth);
     bool is_available = depth >= count || seen.stamp <= gv_tries_emptied_at(tries, seen.worker);
     if (is_available && gv_store_of(policy->load, seen.worker).kind == GV_STORE_PEERS) {
-        is_available = request->is_live != NULL &&
+        is_available = gv_store_can_serve(policy->load, seen.worker) && request->is_live != NULL &&
                        request->is_live(request->owner, seen.worker, depth < count);
     }
     bytes = depth > count ? bytes_of(policy, request, depth) : bytes;
@@ -82,7 +82,8 @@ void gv_facts_add_stored(const struct gv_policy *policy, const struct gv_policy_
         numbers[i] = gv_store_number(policy->load, facts->index[i]);
         facts->has_stores |= numbers[i] != 0;
         most_bytes = facts->held_bytes[i] > most_bytes ? facts->held_bytes[i] : most_bytes;
-        if (best[numbers[i]] == 0 || is_better_source(facts, i, best[numbers[i]] - 1U)) {
+        if ((best[numbers[i]] == 0 || is_better_source(facts, i, best[numbers[i]] - 1U)) &&
+            gv_store_can_serve(policy->load, facts->index[i])) {
             best[numbers[i]] = (uint16_t)(i + 1);
         }
     }
@@ -92,7 +93,7 @@ void gv_facts_add_stored(const struct gv_policy *policy, const struct gv_policy_
     struct holder former = find_former(policy, request, most_bytes);
     uint32_t former_store = former.bytes > 0 ? gv_store_number(policy->load, former.worker) : 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint32_t at = best[numbers[i]] - 1U;
+        uint32_t at = best[numbers[i]] > 0 ? best[numbers[i]] - 1U : i;
         struct holder holder = numbers[i] == former_store
                                    ? former
                                    : (struct holder){facts->held_bytes[at], facts->index[at]};

@@ -145,7 +145,7 @@ static bool is_cheaper(const struct gv_scoring *scoring, struct gv_offer from, s
     return score_turn(&job, to) < score_turn(&job, from);
 }
 
-uint32_t gv_scoring_move(const struct gv_scoring *scoring, uint32_t home)
+static uint32_t choose_move(const struct gv_scoring *scoring, uint32_t home)
 {
     const struct gv_cost_job *job = &scoring->job;
     const struct gv_policy *policy = job->policy;
@@ -172,4 +172,20 @@ uint32_t gv_scoring_move(const struct gv_scoring *scoring, uint32_t home)
         blocks * margin < even_blocks && blocks <= GV_FILLED_SHARE * (double)after.limit;
     bool has_much_room = blocks * GV_NOISE_FACTOR < (double)after.limit;
     return (saves_time && evens_out) || (saves_history && has_much_room) ? target : home;
+}
+
+/* A store is measured only by the sessions that change workers, so one that is not known to work
+ * gets a trial (stores.h). */
+uint32_t gv_scoring_move(const struct gv_scoring *scoring, uint32_t home)
+{
+    const struct gv_load_table *load = scoring->job.policy->load;
+    uint32_t worker = scoring->facts->index[home];
+    uint32_t target = choose_move(scoring, home);
+    if (target != home || !scoring->facts->has_stores ||
+        !gv_store_is_due_for_trial(load, worker, scoring->job.request->wall_ms)) {
+        return target;
+    }
+    struct gv_scoring trial = *scoring;
+    trial.tried_store = gv_store_number(load, worker);
+    return choose_move(&trial, home);
 }

@@ -8,6 +8,7 @@ struct gv_scoring {
     struct gv_cost_job job;
     const struct gv_policy_facts *facts;
     double idle_sharers, busy_sharers; /* of a copy of the longest prefix, at such a candidate */
+    uint32_t tried_store; /* the number of a store that is priced as if it worked; 0: none */
 };
 
 struct gv_scoring gv_scoring_survey(const struct gv_policy *policy,

@@ -20,8 +20,12 @@ static double saved_bytes(const struct gv_scoring *scoring, uint32_t candidate)
 /* The share of a prefill that a load from the candidate's store saves. */
 static double store_saving(const struct gv_scoring *scoring, uint32_t candidate)
 {
-    struct gv_store store =
-        gv_store_of(scoring->job.policy->load, scoring->facts->index[candidate]);
+    const struct gv_load_table *load = scoring->job.policy->load;
+    uint32_t worker = scoring->facts->index[candidate];
+    if (scoring->tried_store != 0 && scoring->tried_store == gv_store_number(load, worker)) {
+        return 1 - GV_TIER_COST_USUAL * GV_TIER_DISK;
+    }
+    struct gv_store store = gv_store_of(load, worker);
     return gv_store_works(store) ? 1 - store.cost : 0;
 }
 

@@ -80,7 +80,66 @@ static void the_label_overrides_the_option_unless_that_is_off(void)
     CU_ASSERT_EQUAL(gv_kv_pulls_port(&worker, "5710", 2), 0);
 }
 
-GV_SUITE("routing/pulls", GV_CASE(a_pull_needs_a_block_and_the_first_may_miss),
+static void engines_with_one_address_for_pulls_are_no_source(void)
+{
+    static const struct {
+        const char *url;
+        uint16_t port;
+        enum gv_worker_state state;
+        bool can_serve;
+    } engines[] = {{"http://a:1", 5710, GV_WORKER_READY, false},
+                   {"http://a:2", 5710, GV_WORKER_DRAINING, false},
+                   {"http://a:3", 5711, GV_WORKER_READY, true},
+                   {"http://a:4", 5711, GV_WORKER_NOT_READY, true},
+                   {"http://b:1", 5710, GV_WORKER_READY, true},
+                   {"http://localhost:1", 5710, GV_WORKER_READY, false},
+                   {"http://127.0.0.1:2", 5710, GV_WORKER_READY, false}};
+    constexpr uint32_t count = sizeof engines / sizeof engines[0];
+    struct gv_worker workers[count];
+    open_peers(count);
+    for (uint32_t i = 0; i < count; i++) {
+        workers[i] = node.view->workers[i];
+        workers[i].state = engines[i].state;
+        gv_slice_copy_text(gv_slice_text(engines[i].url), workers[i].url, sizeof workers[i].url);
+        gv_engine_cache_set_told(gv_load_cache(node.placement.load, workers[i].index),
+                                 &(struct gv_cache_told){.peer_port = engines[i].port});
+    }
+    gv_stores_check_peer_ports(node.placement.load,
+                               &(struct gv_registry_view){.workers = workers, .count = count});
+    for (uint32_t i = 0; i < count; i++) {
+        CU_ASSERT_EQUAL(gv_store_can_serve(node.placement.load, workers[i].index),
+                        engines[i].can_serve);
+    }
+    gv_stores_check_peer_ports(node.placement.load,
+                               &(struct gv_registry_view){.workers = workers, .count = 1});
+    CU_ASSERT_TRUE(gv_store_can_serve(node.placement.load, workers[0].index));
+    close_node(&node);
+}
+
+static void event_ports_follow_the_rank_unless_they_are_a_workers_own(void)
+{
+    static const struct {
+        struct gv_worker worker;
+        uint32_t first_rank;
+        uint16_t events;
+    } cases[] = {{{.url = "http://a:1"}, 0, 5557},
+                 {{.url = "http://a:1"}, 3, 5560},
+                 {{.url = "http://a:1@1"}, 2, 5560},
+                 {{.url = "http://a:1"}, UINT16_MAX, 0},
+                 {{.url = "http://a:1", .labels = "{\"kv_events\":\"6000/6100\"}"}, 3, 6000},
+                 {{.url = "http://a:1@1", .labels = "{\"kv_events\":\"6000/6100\"}"}, 2, 6003}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct gv_kv_ports ports =
+            gv_kv_ports_choose(&cases[i].worker, (struct gv_kv_ports){5557, 5657},
+                               (struct gv_kv_ports){1, 2}, cases[i].first_rank);
+        CU_ASSERT_EQUAL(ports.events, cases[i].events);
+        CU_ASSERT_EQUAL(ports.replay, cases[i].events > 0 ? cases[i].events + 100 : 0);
+    }
+}
+
+GV_SUITE("routing/pulls", GV_CASE(engines_with_one_address_for_pulls_are_no_source),
+         GV_CASE(event_ports_follow_the_rank_unless_they_are_a_workers_own),
+         GV_CASE(a_pull_needs_a_block_and_the_first_may_miss),
          GV_CASE(pulls_that_do_not_pay_are_tried_once_in_an_interval),
          GV_CASE(each_peer_is_introduced_once_up_to_the_limit),
          GV_CASE(the_label_overrides_the_option_unless_that_is_off))

@@ -188,9 +188,51 @@ static void the_latest_reading_holds_in_any_order(void)
     }
 }
 
-GV_SUITE("routing/stores", GV_CASE(stores_are_apart_by_name_model_and_pool),
+static void a_store_that_is_not_known_to_work_is_tried_after_a_pause(void)
+{
+    open_stores("?ap");
+    struct gv_load_table *load = node.placement.load;
+    CU_ASSERT_TRUE(gv_store_is_due_for_trial(load, 0, WALL_MS));
+    CU_ASSERT_FALSE(gv_store_is_due_for_trial(load, 1, WALL_MS));
+    gv_store_note_use(load, 0, WALL_MS);
+    CU_ASSERT_FALSE(gv_store_is_due_for_trial(load, 0, WALL_MS + GV_STORE_TRIAL_MS - 1));
+    CU_ASSERT_TRUE(gv_store_is_due_for_trial(load, 0, WALL_MS + GV_STORE_TRIAL_MS));
+    for (uint32_t i = 0; i < 3; i++) {
+        gv_store_receive(load, i, WALL_MS << 8 | 255, WALL_MS);
+        CU_ASSERT_FALSE(gv_store_is_due_for_trial(load, i, WALL_MS + GV_STORE_RETRIAL_MS - 1));
+        CU_ASSERT_EQUAL(gv_store_is_due_for_trial(load, i, WALL_MS + GV_STORE_RETRIAL_MS), i < 2);
+    }
+    gv_store_note_use(load, 0, WALL_MS + 1);
+    gv_store_add_sample(load, 0, 0.2, 0.1, WALL_MS + 1); /* good, but too uncertain to decide */
+    CU_ASSERT_TRUE(gv_store_is_due_for_trial(load, 0, WALL_MS + 2));
+    gv_store_add_sample(load, 0, 0.9, 0.1, WALL_MS + 3);
+    CU_ASSERT_FALSE(gv_store_is_due_for_trial(load, 0, WALL_MS + GV_STORE_RETRIAL_MS));
+    close_node(&node);
+}
+
+static void a_first_hit_shows_a_store_unless_it_is_surely_late(void)
+{
+    for (uint64_t ttft_ms = 200; ttft_ms <= 1000; ttft_ms += 800) {
+        for (uint64_t own_ms = 0; own_ms <= 900; own_ms += 900) {
+            open_stores("??");
+            struct gv_load_belief belief = gv_load_belief(node.placement.load, 1);
+            belief.service.token_ms = (double)own_ms;
+            gv_load_believe(node.placement.load, 1, belief);
+            compute(1);
+            set_first_state(GV_WORKER_DRAINING);
+            (void)serve(own_ms + ttft_ms, 1);
+            CU_ASSERT_EQUAL(gv_store_works(gv_store_of(node.placement.load, 1)),
+                            ttft_ms == 200 || own_ms > 0);
+            close_node(&node);
+        }
+    }
+}
+
+GV_SUITE("routing/stores", GV_CASE(a_store_that_is_not_known_to_work_is_tried_after_a_pause),
+         GV_CASE(stores_are_apart_by_name_model_and_pool),
          GV_CASE(a_store_beyond_the_limit_waits_for_an_unused_row),
          GV_CASE(a_prefix_outlives_its_engine_and_stays_in_its_store),
+         GV_CASE(a_first_hit_shows_a_store_unless_it_is_surely_late),
          GV_CASE(only_a_live_peer_is_a_source), GV_CASE(a_store_is_found_given_up_and_found_again),
          GV_CASE(a_late_hit_of_uncertain_timing_does_not_clear_a_slow_store),
          GV_CASE(the_latest_reading_holds_in_any_order))

@@ -39,7 +39,7 @@ static void describe(struct router_node *router, struct lab_statement stated, ui
     if (stated.has_store && stated.host_tokens > 0) {
         told.farthest = GV_TIER_DISK;
     }
-    told.peer_port = options->has_pulls ? 1 : 0;
+    told.peer_port = options->has_pulls ? (uint16_t)(1 + index) : 0;
     gv_engine_cache_set_told(gv_load_cache(router->placement.load, index), &told);
     gv_batch_limit_set_prior(router->placement.load, index, GV_SOURCE_ENGINE, stated.slots);
     gv_batch_limit_set_prior(router->placement.load, index, GV_SOURCE_OPERATOR,

@@ -11,6 +11,9 @@
  * Each request that changes workers is a sample. Its node moves the cost towards it and gossips the
  * result, and the latest result holds on all nodes. No request is sent just to measure.
  *
+ * But sessions seldom change workers unless the store is known to work. So while it is not, a
+ * session that a working store would move is moved now and then. That is a trial.
+ *
  * Pure. Any thread, unless noted.
  */
 #ifndef GV_ROUTING_STORES_H
@@ -21,6 +24,13 @@
 /* Limit of workers: Shared KV stores, counted for each model and pool. Beyond: The workers of
  * further ones are routed as if they shared nothing. */
 #define GV_STORES_MAX 1024u
+
+/* Limit of routing, in ms: The pause after a session has changed workers without showing whether
+ * their store works. Beyond: A session may be moved to try the store. */
+#define GV_STORE_TRIAL_MS 10000u
+/* Limit of routing, in ms: The age of a sample by which a store does not work. Beyond: A session
+ * may be moved to try the store again. */
+#define GV_STORE_RETRIAL_MS 600000u
 
 struct gv_load_table;
 
@@ -50,6 +60,9 @@ struct gv_store gv_store_of(const struct gv_load_table *load, uint32_t worker);
 
 /** The number of a worker's store in this process; 0: it has none. */
 uint32_t gv_store_number(const struct gv_load_table *load, uint32_t worker);
+
+/** May a session leave this worker to try its store? Pulls have their own trials (pulls.h). */
+bool gv_store_is_due_for_trial(const struct gv_load_table *load, uint32_t worker, uint64_t wall_ms);
 
 const char *gv_store_kind_name(enum gv_store_kind kind);
 

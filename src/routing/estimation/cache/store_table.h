@@ -3,12 +3,15 @@
 #define GV_ROUTING_STORE_TABLE_H
 
 #include "grapevine/routing/estimation/stores.h"
+#include "grapevine/routing/workers/registry.h"
 #include <stdatomic.h>
 
 /* A reading is a cost with its time in one word, so the larger of two is the later; 0: none. */
 struct gv_store_row {
     _Atomic uint64_t reading;
-    _Atomic uint64_t trial_at_ms; /* see GV_PULLS_TRIAL_MS */
+    _Atomic uint64_t trial_at_ms;  /* see GV_PULLS_TRIAL_MS */
+    _Atomic uint64_t used_wall_ms; /* see GV_STORE_TRIAL_MS */
+    _Atomic uint64_t promising;    /* the last reading whose sample was that of a working store */
     _Atomic uint32_t kind;
     uint64_t hash, seen_at_ms; /* only for the estimator's thread */
 };
@@ -21,10 +24,21 @@ struct gv_store_table {
 /** The highest number of a store. */
 uint32_t gv_stores_count(const struct gv_load_table *load);
 
+/** Find the workers that have the same address for pulls as another. The estimator's thread. */
+void gv_stores_check_peer_ports(struct gv_load_table *load, const struct gv_registry_view *view);
+
+/** Can the other members of its store get the worker's prefixes? Of several engines that are given
+ * one address for pulls, at most one listens there, and none reports its port. So none of them is
+ * named as a source, though each can still pull. */
+bool gv_store_can_serve(const struct gv_load_table *load, uint32_t worker);
+
 /** Put a worker into its store. `is_presumed`: an engine of its model and pool has a KV connector.
  * The estimator's thread. */
 void gv_store_join(struct gv_load_table *load, const struct gv_worker *worker, bool is_presumed,
                    uint64_t now_ms);
+
+/** A session has been moved to this worker from another member of its store. */
+void gv_store_note_use(struct gv_load_table *load, uint32_t worker, uint64_t wall_ms);
 
 /** Move the cost of a worker's store towards `sample`. `weight` is 1 for an exact sample. */
 void gv_store_add_sample(struct gv_load_table *load, uint32_t worker, double sample, double weight,

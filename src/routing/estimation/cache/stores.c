@@ -111,6 +111,26 @@ void gv_store_join(struct gv_load_table *load, const struct gv_worker *worker, b
     line_at(load, worker->index)->store = number;
 }
 
+/* ---- trials ---- */
+
+bool gv_store_is_due_for_trial(const struct gv_load_table *load, uint32_t worker, uint64_t wall_ms)
+{
+    const struct gv_store_row *row = &load->stores.rows[gv_store_number(load, worker)];
+    struct gv_store store = gv_store_of(load, worker);
+    if (store.kind == GV_STORE_NONE || store.kind == GV_STORE_PEERS || gv_store_works(store)) {
+        return false;
+    }
+    /* An uncertain sample lowers the cost only a little, so a good one calls for the next. */
+    uint64_t reading = row->reading;
+    return wall_ms >= row->used_wall_ms + GV_STORE_TRIAL_MS &&
+           (reading == row->promising || wall_ms >= (reading >> COST_BITS) + GV_STORE_RETRIAL_MS);
+}
+
+void gv_store_note_use(struct gv_load_table *load, uint32_t worker, uint64_t wall_ms)
+{
+    load->stores.rows[gv_store_number(load, worker)].used_wall_ms = wall_ms;
+}
+
 /* ---- readings ---- */
 
 void gv_store_add_sample(struct gv_load_table *load, uint32_t worker, double sample, double weight,
@@ -129,6 +149,10 @@ void gv_store_add_sample(struct gv_load_table *load, uint32_t worker, double sam
                        (uint64_t)lround(cost * COST_ONE);
     keep_later(&load->stores.rows[number].reading, reading);
     keep_later(&cell_at(load, worker)->own_store_reading, reading);
+    if (gv_store_works((struct gv_store){.kind = store.kind, .cost = sample})) {
+        load->stores.rows[number].promising = reading;
+        load->stores.rows[number].used_wall_ms = 0;
+    }
 }
 
 uint64_t gv_store_own_reading(const struct gv_load_table *load, uint32_t worker)

@@ -58,9 +58,14 @@ void gv_transfers_learn(const struct gv_placement *placement, const struct gv_pl
 {
     const struct gv_decision *decision = &reservation->decision;
     uint64_t end = decision->held_bytes + decision->transfer.bytes;
+    if (decision->transfer.bytes == 0) {
+        return;
+    }
+    if (decision->rule == GV_RULE_MOVE) {
+        gv_store_note_use(placement->load, decision->worker, reservation->wall_ms);
+    }
     /* What the worker was once given itself may come from its own cache. */
-    if (decision->transfer.bytes == 0 ||
-        (uint64_t)reservation->recall.upto * placement->block_bytes >
+    if ((uint64_t)reservation->recall.upto * placement->block_bytes >
             decision->held_bytes + placement->block_bytes ||
         decision->transfer.source == decision->worker) {
         return;
@@ -70,8 +75,9 @@ void gv_transfers_learn(const struct gv_placement *placement, const struct gv_pl
         gv_engine_cache_told(gv_load_cache(placement->load, decision->worker));
     struct gv_store store = gv_store_of(placement->load, decision->worker);
     /* Engines store only whole blocks, and positions in a prompt are estimates. */
-    double bytes =
-        (double)decision->transfer.bytes - engine.block_tokens * estimate.bytes_per_token / 2;
+    double lost_blocks = engine.may_drop_block ? 1.5 : 0.5;
+    double bytes = (double)decision->transfer.bytes -
+                   lost_blocks * engine.block_tokens * estimate.bytes_per_token;
     if (bytes < fmax((double)end / 4, 4.0 * placement->block_bytes)) {
         return;
     }
@@ -93,11 +99,12 @@ void gv_transfers_learn(const struct gv_placement *placement, const struct gv_pl
         may_raise_cost |= missed <= 0.5;
         if (missed > 0.5) {
             sample = (struct sample){missed, 1};
-        } else if (sample.weight <= 0 && !gv_store_works(store) &&
-                   (!store.is_measured || sample.cost <= 0.5)) {
-            /* The hit shows that the store is shared, so it gets the usual cost. A store that was
-             * measured as slow keeps its cost if this response was late too. */
-            sample = (struct sample){GV_TIER_COST_USUAL * GV_TIER_DISK, 1};
+        } else if (!gv_store_works(store) && (!store.is_measured || sample.cost <= 0.5)) {
+            /* The hit shows that the store is shared, so it gets the usual cost as far as the
+             * timing is uncertain. A store that was measured as slow keeps its cost if this
+             * response was late too. */
+            double usual = GV_TIER_COST_USUAL * GV_TIER_DISK;
+            sample = (struct sample){usual + sample.weight * (sample.cost - usual), 1};
         }
     }
     if (sample.weight > 0 && (sample.cost < store.cost || may_raise_cost)) {
