@@ -3,6 +3,7 @@
  * weights, or send SIGTERM.
  */
 #include "job.h"
+#include <stdio.h>
 
 static json_t *body_of(const struct conn *conn)
 {
@@ -30,6 +31,37 @@ void operator_abort_one(struct conn *conn)
     json_decref(json);
 }
 
+/* vLLM makes a request's id from its X-Request-Id, or else from its "request_id". */
+static bool has_vllm_id(const struct job *job, const char *id)
+{
+    const char *own = job->conn->request_id != NULL
+                          ? job->conn->request_id
+                          : json_string_value(json_object_get(job->body, "request_id"));
+    bool is_completion = job->endpoint == GV_API_COMPLETIONS;
+    char made[512];
+    (void)snprintf(made, sizeof made, "%s-%s%s",
+                   is_completion                    ? "cmpl"
+                   : job->endpoint == GV_API_TOKENS ? "generate-tokens"
+                                                    : "chatcmpl",
+                   own != NULL ? own : "", is_completion ? "-0" : "");
+    return own != NULL && job->endpoint != GV_API_RESPONSES && strcmp(made, id) == 0;
+}
+
+/* The mock's responses have ids of their own, which count too. */
+static void abort_by_vllm_id(struct mock_worker *worker, const char *id)
+{
+    const char *mark = strpbrk(id, "-_");
+    char own[sizeof((struct job *)NULL)->id] = "";
+    GV_LIST_EACH(&worker->jobs, at, following)
+    {
+        const struct job *job = GV_CONTAINER(at, struct job, link);
+        if (has_vllm_id(job, id)) {
+            memcpy(own, job->id, sizeof own);
+        }
+    }
+    job_abort_by_id(worker, own[0] != '\0' ? own : mark == NULL ? id : mark + 1);
+}
+
 /* vLLM's /abort_requests: all of them, unless the body names some. */
 void operator_abort_many(struct conn *conn)
 {
@@ -40,9 +72,8 @@ void operator_abort_many(struct conn *conn)
     }
     for (size_t i = 0; i < json_array_size(ids); i++) {
         const char *id = json_string_value(json_array_get(ids, i));
-        if (id != NULL) { /* without "chatcmpl-" or the like, which answers put before it */
-            const char *mark = strpbrk(id, "-_");
-            job_abort_by_id(conn->worker, mark == NULL ? id : mark + 1);
+        if (id != NULL) {
+            abort_by_vllm_id(conn->worker, id);
         }
     }
     json_decref(json);
@@ -84,7 +115,7 @@ void operator_resume(struct conn *conn)
     reply_status(conn, wakes ? "awake" : "resumed");
 }
 
-/* SGLang's /update_weights_from_disk, which also empties the cache. */
+/* SGLang's /update_weights_from_disk, which also empties the cache unless it is told not to. */
 void operator_update_weights(struct conn *conn)
 {
     struct mock_worker *worker = conn->worker;
@@ -99,12 +130,40 @@ void operator_update_weights(struct conn *conn)
             (void)gv_slice_copy_text(gv_slice_text(version), worker->weight_version,
                                      sizeof worker->weight_version);
         }
-        worker_flush(worker);
+        if (!json_is_false(json_object_get(json, "flush_cache"))) {
+            worker_flush(worker);
+        }
         conn_reply_json(conn, 200,
                         json_pack("{s:b,s:s,s:i}", "success", 1, "message",
                                   "Succeeded to update model weights.", "num_paused_requests", 0));
     }
     json_decref(json);
+}
+
+void operator_reply_weight_info(struct conn *conn)
+{
+    conn_reply_json(conn, 200,
+                    json_pack("{s:s}", "weight_version", operator_weight_version(conn->worker)));
+}
+
+/* vLLM scales for as long as its /scale_elastic_ep takes. Here {"scaling": false} ends that. */
+void operator_set_scaling(struct conn *conn, struct mock_worker *worker)
+{
+    json_t *json = body_of(conn);
+    worker->is_scaling = json_is_true(json_object_get(json, "scaling"));
+    json_decref(json);
+    reply_status(conn, "done");
+}
+
+bool operator_refuses_while_scaling(struct conn *conn, struct gv_slice path)
+{
+    bool refuses = conn->worker->is_scaling && !gv_slice_is(path, "/health");
+    if (refuses) {
+        conn_reply_json(
+            conn, 503,
+            json_pack("{s:s}", "error", "The model is currently scaling. Please try again later."));
+    }
+    return refuses;
 }
 
 const char *operator_weight_version(const struct mock_worker *worker)
