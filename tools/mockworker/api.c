@@ -391,6 +391,7 @@ static const struct route routes[] = {
     {"/update_weights_from_disk", POST, operator_update_weights, SGLANG, true},
     {"/pause", POST, operator_pause, VLLM_DEV, true},
     {"/resume", POST, operator_resume, VLLM_DEV, true},
+    {"/weight_info", GET, operator_reply_weight_info, VLLM_DEV, false},
     {"/is_paused", GET, operator_reply_is_paused, VLLM_DEV, false},
     {"/is_sleeping", GET, operator_reply_is_sleeping, VLLM_DEV, false},
     {"/ping", GET, services_reply_empty, CLASSIC, true},
@@ -562,6 +563,9 @@ void api_handle(struct conn *conn)
     }
     if (gv_slice_starts_with(path, "/_mock/")) {
         control_handle(conn, path, query);
+        return;
+    }
+    if (operator_refuses_while_scaling(conn, path)) {
         return;
     }
     enum gv_api endpoint;

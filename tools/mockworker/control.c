@@ -301,6 +301,8 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
         set_speed(conn, worker);
     } else if (gv_slice_is(path, "/_mock/store")) {
         set_store(conn, worker->ranks->shared);
+    } else if (gv_slice_is(path, "/_mock/scaling")) {
+        operator_set_scaling(conn, worker);
     } else if (gv_slice_is(path, "/_mock/hold")) {
         set_hold(conn, worker);
     } else if (gv_slice_is(path, "/_mock/ranks")) {

@@ -242,6 +242,7 @@ struct mock_worker {
     struct mock_fault faults[MOCK_FAULTS_MAX];
     size_t fault_count;
     uint64_t refuse_until_us;            /* ENGINE_NEVER: until reset */
+    bool is_scaling;                     /* it refuses all but /health */
     bool is_paused;                      /* new jobs are held */
     bool is_asleep;                      /* it was paused by /sleep */
     bool is_stopping;                    /* after SIGTERM */
@@ -345,6 +346,9 @@ void operator_pause(struct conn *conn);
 void operator_resume(struct conn *conn);
 void operator_update_weights(struct conn *conn);
 const char *operator_weight_version(const struct mock_worker *worker);
+void operator_reply_weight_info(struct conn *conn);
+void operator_set_scaling(struct conn *conn, struct mock_worker *worker);
+bool operator_refuses_while_scaling(struct conn *conn, struct gv_slice path);
 void operator_reply_is_paused(struct conn *conn);
 void operator_reply_is_sleeping(struct conn *conn);
 /** This engine alone takes no more requests. */
