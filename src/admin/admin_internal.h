@@ -146,9 +146,6 @@ struct gv_fan_out *gv_engine_api_loads(const struct gv_admin_parts *,
                                        const struct gv_admin_request *, struct gv_response *);
 /** What an engine says about itself, without its secrets; a new reference. NULL: it is no JSON. */
 json_t *gv_engine_api_parse(struct gv_slice description);
-/** The engine has dropped its KV cache: drop the entries of this worker on every node. */
-void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
-                                const struct gv_worker *worker);
 /* all_workers_api.c */
 struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *,
                                           const struct gv_admin_request *, struct gv_response *);

@@ -91,6 +91,22 @@ static bool ask(struct gv_fan_out_reply *reply)
     return true;
 }
 
+static void end_reply(const struct gv_fan_out_reply *reply)
+{
+    if (reply->fan_out->plan.on_reply != NULL) {
+        reply->fan_out->plan.on_reply(reply);
+    }
+}
+
+static void ask_or_end(struct gv_fan_out_reply *reply)
+{
+    if (ask(reply)) {
+        reply->fan_out->pending_count += 1;
+    } else {
+        end_reply(reply);
+    }
+}
+
 static void ask_more(struct gv_fan_out *fan_out)
 {
     uint32_t most = fan_out->plan.pending_max > 0 ? fan_out->plan.pending_max : PENDING_MAX;
@@ -98,7 +114,10 @@ static void ask_more(struct gv_fan_out *fan_out)
         struct gv_fan_out_reply *reply = &fan_out->replies[fan_out->sent_count];
         fan_out->sent_count += 1;
         reply->sent_at_us = gv_clock_us();
-        fan_out->pending_count += ask(reply) ? 1 : 0;
+        if (fan_out->plan.on_asking != NULL) {
+            fan_out->plan.on_asking(reply);
+        }
+        ask_or_end(reply);
     }
 }
 
@@ -169,14 +188,15 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     if (reply->cause == GV_CAUSE_NONE && response->status == 404 && !reply->is_second &&
         fan_out->plan.second_path != NULL) {
         reply->is_second = true;
-        fan_out->pending_count += ask(reply) ? 1 : 0;
+        ask_or_end(reply);
     } else if (response->status == 401 && reply->has_admin_key) {
         reply->is_admin_key_refused = true; /* not every engine of a cluster has a second key */
-        fan_out->pending_count += ask(reply) ? 1 : 0;
+        ask_or_end(reply);
     } else {
         if (gv_buf_append(&reply->body, response->body) != GV_OK) {
             reply->cause = GV_CAUSE_BAD;
         }
+        end_reply(reply);
     }
     ask_more(fan_out);
     if (fan_out->pending_count == 0 && fan_out->sent_count == fan_out->reply_count) {

@@ -41,6 +41,9 @@ struct gv_fan_out_plan {
     uint32_t pending_max;     /* requests under way at a time; 0: 32 */
     struct gv_fan_out *after; /* nothing is sent until this one has finished; may be NULL */
     void (*finish)(struct gv_fan_out *fan_out, struct gv_response *response);
+    /* Called before a worker is first asked, and when it has replied or failed; may be NULL. */
+    void (*on_asking)(const struct gv_fan_out_reply *reply);
+    void (*on_reply)(const struct gv_fan_out_reply *reply);
     struct gv_slice body;      /* JSON, copied; may be empty */
     gv_http_call_keep_fn keep; /* NULL: whole responses are kept */
     /* Callers without a key cannot be limited. So while the same workers are being asked for the

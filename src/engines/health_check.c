@@ -102,6 +102,7 @@ void gv_health_check_adopt(struct gv_health_check *check, const struct gv_health
     if (check != leader) {
         gv_engine_info_copy(&check->info, &leader->info);
         check->listing = leader->listing;
+        check->sleep_watch.sign = leader->sleep_watch.sign;
         check->listing_failed_since_ms = leader->listing_failed_since_ms;
         check->has_ever_listed = leader->has_ever_listed;
         check->too_long_path = leader->too_long_path;
@@ -513,7 +514,7 @@ void gv_health_check_tick(struct gv_health_check *check)
         ask(check, check->question + 1);
     }
     if (check->step != GV_HEALTH_CHECK_IDLE || check->endpoint == NULL ||
-        probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX) {
+        check->order_watch.reason != NULL || probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX) {
         return;
     }
     const struct gv_worker *worker = gv_health_check_worker(check);

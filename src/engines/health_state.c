@@ -5,7 +5,8 @@
  * was registered with (struct gv_worker_health) goes before the options of this node.
  *
  * Service discovery and outlier detection can veto READY. The worker is still probed, so that a
- * restart of its engine is noticed, and so that it returns as soon as the veto ends.
+ * restart of its engine is noticed, and so that it returns as soon as the veto ends. So can an
+ * operator's order, which has its own watch (orders.c).
  */
 #include "engines/health_check.h"
 
@@ -21,6 +22,9 @@ static const char *find_veto(const struct gv_health_check *check, const struct g
 {
     if (gv_worker_is_unready(worker)) {
         return "its pod is not ready: see kubectl describe pod";
+    }
+    if (check->order_watch.reason != NULL) {
+        return check->order_watch.reason;
     }
     return gv_outlier_get(check->probe->shared->load, worker->index).is_ejected
                ? "frozen: its engine passes probes, but computes nothing; it may be compiling a "
@@ -270,7 +274,8 @@ void gv_health_check_withhold(struct gv_health_check *check, const char *reason)
     check->success_count = 0;
     gv_activity_withhold(check->probe->shared->activity, check->endpoint->engine);
     gv_activity_note_pause(check->probe->shared->activity, check->endpoint->engine,
-                           check->info.sleep == GV_ENGINE_ASLEEP);
+                           check->info.sleep == GV_ENGINE_ASLEEP ||
+                               check->sleep_watch.sign == GV_SIGN_SCALING);
     gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
     gv_health_check_retry(check);
 }

@@ -2,11 +2,11 @@
  * readiness.c - decides whether an engine that passes its health probe can serve requests. See
  * health_check.h.
  *
- * It cannot while it sleeps, or while its list of models is empty. If /v1/models fails, its models
- * are unknown, and may have changed in a restart. So if there are other engines, the worker stays
- * not ready until the list arrives. Some engines never deliver it. After LISTING_PATIENCE_MS they
- * are used like engines without that path: for the models that no other worker lists
- * (routing/filter/filters.c).
+ * It cannot while it sleeps or scales, or while its list of models is empty. If /v1/models fails,
+ * its models are unknown, and may have changed in a restart. So if there are other engines, the
+ * worker stays not ready until the list arrives. Some engines never deliver it. After
+ * LISTING_PATIENCE_MS they are used like engines without that path: for the models that no other
+ * worker lists (routing/filter/filters.c).
  */
 #include "engines/health_check.h"
 
@@ -26,6 +26,12 @@ static bool is_transient_failure(const struct gv_http_call_response *response)
 void gv_readiness_read_listing(struct gv_health_check *check,
                                const struct gv_http_call_response *response)
 {
+    enum gv_sign sign =
+        response->status == 503 ? gv_engines_read_sign(response->body) : GV_SIGN_NONE;
+    if (sign == GV_SIGN_SCALING && check->sleep_watch.sign != sign) {
+        gv_load_suspect(check->probe->shared->load, check->index); /* this may be only a poll */
+    }
+    check->sleep_watch.sign = sign;
     if (is_transient_failure(response)) {
         if (check->listing != GV_LISTING_FAILED) {
             check->listing_failed_since_ms = gv_health_check_now_ms(check);
@@ -72,6 +78,9 @@ const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
     if (check->info.sleep == GV_ENGINE_ASLEEP) {
         return "asleep or paused: its engine computes nothing until /wake_up or /resume";
     }
+    if (check->sleep_watch.sign == GV_SIGN_SCALING) {
+        return "scaling: its engine is adding or removing ranks, and requests wait for that";
+    }
     if (!check->learns_models) {
         return NULL;
     }
@@ -109,6 +118,10 @@ void gv_readiness_describe_limit(struct gv_health_check *check, const struct gv_
     check->has_logged_limit = exceeds;
     if (check->ready_reason[0] != '\0') {
         snprintf(reason, 160, "%s", check->ready_reason);
+    } else if (!exceeds && check->order_watch.limit > 0) {
+        snprintf(reason, 160,
+                 "its engine accepts %u requests at a time, and more wait in the nodes",
+                 (unsigned)check->order_watch.limit);
     } else if (!exceeds) {
         snprintf(reason, 160, "%s",
                  worker->model_count > 0

@@ -19,8 +19,11 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     const struct gv_engine_question *question =
         gv_engine_sleep_question(gv_engine_find(check->info.runtime));
     struct gv_engine_info reported = {.sleep = GV_ENGINE_AWAKE};
-    if (question != NULL && response->status == 200 && question->read(&reported, response->body) &&
-        reported.sleep == GV_ENGINE_ASLEEP) {
+    bool is_asleep = question != NULL && response->status == 200 &&
+                     question->read(&reported, response->body) &&
+                     reported.sleep == GV_ENGINE_ASLEEP;
+    if (is_asleep ||
+        (response->status == 503 && gv_engines_read_sign(response->body) == GV_SIGN_SCALING)) {
         gv_load_suspect(check->probe->shared->load, check->index);
     }
 }

@@ -7,12 +7,18 @@
 #include "grapevine/api/sse.h"
 #include "grapevine/http/splice.h"
 
+static enum gv_sign read_sign(struct gv_slice text)
+{
+    return text.len % 2 == 0 ? GV_SIGN_FULL : GV_SIGN_NONE;
+}
+
 static void read_in_steps(enum gv_api api, const struct gv_head *head, struct gv_slice body,
                           size_t step)
 {
     struct gv_answer_reader reader = {0};
     size_t passed_bytes = 0;
     gv_answer_reader_begin(&reader, api, head, body.len);
+    reader.read_sign = read_sign;
     reader.checks_ends = gv_answer_may_hide_abort(api) && body.len % 3 > 0;
     for (size_t at = 0; at < body.len; at += step) {
         struct gv_slice bytes =

@@ -8,7 +8,8 @@
 
 static void refusal_with_status_200_is_retried_and_logged_as_refused_without_another_worker(void)
 {
-    struct gv_world_node *node = begin("sglang", 2, 0, NULL);
+    const char *const flags[] = {"--queue-timeout-secs", "0.1", NULL}; /* for the last request */
+    struct gv_world_node *node = begin("sglang", 2, 0, flags);
     struct script full = {.is_stream = true, .way = WAY_FULL};
     for (int i = 0; i < 120; i++) {
         full.api = (enum gv_answers_api)(i % GV_ANSWERS_APIS);

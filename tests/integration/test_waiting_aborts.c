@@ -34,7 +34,8 @@ static void abort_waiting(const char *rid, const char *model)
 {
     struct gv_slice models = gv_slice_of(model, model[0] != '\0' ? strlen(model) + 1 : 0);
     CU_ASSERT_EQUAL(
-        gv_abort_log_add(rig.shared.abort_log, (struct gv_abort_scope){gv_slice_text(rid), models}),
+        gv_abort_log_add(rig.shared.abort_log,
+                         (struct gv_abort_scope){.rid = gv_slice_text(rid), .models = models}),
         GV_OK);
 }
 

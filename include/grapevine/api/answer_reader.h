@@ -30,6 +30,7 @@
 #define GV_API_ANSWER_READER_H
 
 #include "grapevine/api/event_tokens.h"
+#include "grapevine/api/sign.h"
 #include "grapevine/api/verdict.h"
 
 /* The limit is large because the first events of the Responses API repeat the request's tools and
@@ -59,6 +60,8 @@ struct gv_answer_reader {
     uint32_t event_count;  /* complete events except keep-alives; the caller may reset it */
     struct gv_event_tokens tokens;
     struct gv_verdict verdict;
+    gv_sign_read_fn read_sign; /* set by the caller; NULL: only the API's own refusals are known */
+    enum gv_sign sign;         /* of a refusal */
     enum gv_api api;
     enum gv_answer_form form;
     bool has_retry_after;

@@ -57,7 +57,7 @@ struct gv_prompt {
     bool logprobs; /* asks for log-probabilities, which prefill and decode each have a part of */
     uint32_t batch_size;    /* 0: a single prompt; n: n items, each needs its own bootstrap room */
     bool several_answers;   /* to one prompt: "n" is above 1 */
-    bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
+    bool has_router_fields; /* the client has set a field that routers add for an engine: an id, a
                                data-parallel rank or a bootstrap field */
     bool may_steer; /* the body may have steering fields, so gv_steering_remove() must see it */
     bool

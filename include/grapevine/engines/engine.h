@@ -16,6 +16,7 @@
 #define GV_ENGINES_ENGINE_H
 
 #include "grapevine/api/request_size.h"
+#include "grapevine/api/sign.h"
 #include "grapevine/engines/info.h"
 #include "grapevine/routing/workers/registry.h"
 
@@ -97,7 +98,15 @@ struct gv_engine_flags {
     struct gv_engine_flag prompt_ids;    /* see `takes_prompt_ids` */
 };
 
+/* Words in an error with the status 503, or without any, by which an engine says "not now". */
+struct gv_engine_sign {
+    const char *words; /* NULL ends a list */
+    enum gv_sign sign;
+};
+
 struct gv_abilities;
+struct gv_admin_call;
+struct gv_id_form;
 
 struct gv_engine {
     const char *name;                           /* the worker's `runtime` */
@@ -120,6 +129,9 @@ struct gv_engine {
     /* The next one is tried if the engine lacks a path. NULL: freezes are not detected. */
     const struct gv_engine_canary *canaries;
     const struct gv_engine_rank_test *rank_tests; /* NULL: nodes do not choose among its ranks */
+    const struct gv_engine_sign *signs;           /* may be NULL */
+    const struct gv_admin_call *admin_calls;      /* see admin_call.h; may be NULL */
+    const struct gv_id_form *id_forms;            /* likewise */
     /* A suffix that requests may omit from a model name, such as ":latest". Letter case is then
      * ignored too. NULL if names must match exactly. */
     const char *default_tag;
@@ -155,6 +167,7 @@ struct gv_engine {
     bool resolves_adapters;
     /* See api/adapter_ways.h; NULL: every path takes the listed name of an adapter. */
     unsigned (*adapter_ways)(struct gv_slice path);
+    bool has_rank_queues;      /* each data-parallel rank has a queue limit of its own */
     bool base_takes_slot;      /* requests without an adapter take one of the adapters' slots */
     bool has_model_lists;      /* see gv_path_is_model_list() */
     bool has_short_model_list; /* see gv_path_is_short_model_list() */
@@ -170,6 +183,10 @@ const struct gv_engine *gv_engine_find(const char *runtime);
 /** What this kind may support to continue an answer (api/resume_methods.h). `is_alone`: the worker
  * is not part of a prefill/decode pair. */
 struct gv_abilities gv_engine_abilities(const struct gv_engine *engine, bool is_alone);
+
+/** Find the sign in the text of an error. Those of all kinds count, because a frontend or proxy
+ * passes on the errors of the engine behind it. */
+enum gv_sign gv_engines_read_sign(struct gv_slice text);
 
 /** Does a worker list models whose engine might respond to other names too? */
 bool gv_engines_may_ignore_names(const struct gv_registry_view *view);

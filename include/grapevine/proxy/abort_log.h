@@ -21,6 +21,10 @@ struct gv_abort_log;
 struct gv_abort_scope {
     struct gv_slice rid;    /* the beginning of their "rid", as SGLang matches it; empty: all */
     struct gv_slice models; /* names, each with its NUL; empty: all models */
+    /* Whole ids as clients have chosen them, each with its NUL; empty: all. An engine may know
+     * their requests by other ids, so nodes pass the abort on to it at `path`. */
+    struct gv_slice ids;
+    struct gv_slice path;
 };
 
 typedef bool (*gv_abort_log_fn)(void *owner, const struct gv_abort_scope *scope);

@@ -26,6 +26,9 @@
  * worker is lost. It returns to CHOOSING, where placement lets it wait. Its attempts in panic mode
  * are free: they are only a chance to be served sooner, and must not cost it that wait.
  *
+ * An attempt that an engine refuses for now is *deferred* if the request can wait in the node. It
+ * is free, its worker has not failed, and the request returns to CHOOSING.
+ *
  * The status of a response is taken from its verdict (api/verdict.h), so an error event in a stream
  * counts like the HTTP status that it names. If a worker lacks the model or finds the prompt too
  * long, the request goes to another worker if one is eligible now. Otherwise the client gets that
@@ -130,6 +133,7 @@ struct gv_retry_event {
     bool keeps_standby;  /* MOVE: the caller has set the attempt aside as the standby */
     enum gv_problem problem; /* NOT_PICKED, REFUSED */
     bool is_throttled;       /* HEAD: the worker is overloaded, and may take the request later */
+    bool is_deferred;        /* HEAD: the request can wait for it; see gv_retry_may_defer() */
     bool is_unfit;           /* HEAD: this worker cannot serve the request, but another one may */
     uint64_t retry_after_ms; /* HEAD, when is_throttled: the time that the worker asks for */
     /* Of every event that may lead to a retry (HEAD, END, FAILED, MOVE, BUFFER_FULL,
@@ -220,6 +224,9 @@ void gv_retry_init(struct gv_retry *retry, struct gv_retry_limits limits, uint64
  */
 void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                    struct gv_retry_effects *effects);
+
+/** May the current attempt be deferred? Not without retries, once there is output, or in a move. */
+bool gv_retry_may_defer(const struct gv_retry *retry);
 
 /** Would this MOVE event begin another attempt? */
 bool gv_retry_may_move(const struct gv_retry *retry, const struct gv_retry_event *event);

@@ -10,6 +10,7 @@
 
 #include "admin/api/rollouts_api.h"
 #include "grapevine/api/path.h"
+#include "grapevine/engines/admin_call.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -32,52 +33,13 @@ static json_t *describe(const struct gv_fan_out_reply *reply, json_t *answer)
     return worker;
 }
 
-/* Does an engine lose its KV cache when it has served this path? */
-static bool empties_cache(const char *path)
-{
-    static const char *const words[] = {"flush_cache", "prefix_cache", "sleep", "memory", "weight"};
-    /* Paths such as /get_weight_version and /init_weights_update_group change no weights. */
-    bool only_asks = strstr(path, "/get_") != NULL || strstr(path, "_group") != NULL;
-    for (size_t i = 0; i < sizeof words / sizeof words[0] && !only_asks; i++) {
-        if (strstr(path, words[i]) != NULL) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Does an engine stop or resume computing when it has served this path? */
-static bool changes_sleep(const char *path)
-{
-    return strstr(path, "sleep") != NULL || strstr(path, "wake_up") != NULL ||
-           strstr(path, "pause") != NULL || strstr(path, "resume") != NULL ||
-           strstr(path, "continue_generation") != NULL;
-}
-
 /* After this time, no node refuses a new adapter by an old list of models (see model_wait.h in the
  * proxy). The tenth is for event loops whose clocks lag. */
 uint64_t gv_all_workers_api_settle_ms(enum gv_method method, const char *normal)
 {
-    bool loads = method != GV_METHOD_DELETE && strstr(normal, "adapter") != NULL &&
-                 strstr(normal, "unload") == NULL;
-    return loads ? GV_ACTIVITY_MODELS_AGE_MS + GV_ACTIVITY_MODELS_AGE_MS / 10 : 0;
-}
-
-void gv_all_workers_api_note_change(const struct gv_fan_out *fan_out,
-                                    const struct gv_worker *worker)
-{
-    const struct gv_proxy_shared *shared = fan_out->parts->shared;
-    for (uint32_t i = 0; i < fan_out->view->count && empties_cache(fan_out->plan.path); i++) {
-        if (fan_out->view->workers[i].engine == worker->engine) {
-            gv_engine_api_forget_cache(shared, &fan_out->view->workers[i]);
-        }
-    }
-    if (changes_sleep(fan_out->plan.path)) {
-        gv_load_suspect(shared->load, worker->index); /* a health check at once */
-    }
-    if (strstr(fan_out->plan.path, "adapter") != NULL) { /* ask engines for their models at once */
-        gv_activity_miss_model(shared->activity, gv_clock_us() / 1000);
-    }
+    struct gv_call_effects effects =
+        gv_admin_call_effects(NULL, gv_method_name(method), normal, gv_slice_text(""));
+    return effects.adds_model ? GV_ACTIVITY_MODELS_AGE_MS + GV_ACTIVITY_MODELS_AGE_MS / 10 : 0;
 }
 
 /* 200: all did it. The status of the workers, if all refused with the same. Else 502. */
@@ -123,7 +85,6 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         json_t *answer = gv_fan_out_reply_answer(reply);
         if (gv_fan_out_reply_is_ok(reply)) {
             done += 1;
-            gv_all_workers_api_note_change(fan_out, reply->worker);
         }
         has_common =
             has_common && json_is_object(answer) && (common == NULL || json_equal(common, answer));

@@ -15,9 +15,4 @@ uint32_t gv_all_workers_api_gather(const struct gv_registry_view *view, const ch
 /** The `settle_ms` of a call to the engines' path `normal`. */
 uint64_t gv_all_workers_api_settle_ms(enum gv_method method, const char *normal);
 
-/** The engine of `worker` has done what `fan_out` asked, so what the nodes know of all its ranks
- * may be outdated: their cached prefixes, their health or their models. */
-void gv_all_workers_api_note_change(const struct gv_fan_out *fan_out,
-                                    const struct gv_worker *worker);
-
 #endif

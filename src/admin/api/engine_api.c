@@ -2,6 +2,7 @@
  * engine_api.c - paths whose responses come from the engines: their model and settings, a generated
  * token as a health check, loads, and the flush of all caches.
  */
+#include "admin/api/call_effects.h"
 #include "admin/auth.h"
 #include "admin/fan_out.h"
 
@@ -246,21 +247,6 @@ static struct gv_fan_out *ask_all(const struct gv_admin_parts *parts,
 
 /* ---- /flush_cache ---- */
 
-void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
-                                const struct gv_worker *worker)
-{
-    GV_EACH_WITH_RANKS(worker, at)
-    {
-        struct gv_operation operation;
-        gv_tries_forget(shared->tries, "*", at->index, GV_WATERMARK_RESTARTED, gv_clock_wall_ms(),
-                        &operation);
-        shared->events->publish(shared->owner, &operation);
-    }
-    /* Event: An operator has flushed the worker's KV cache, so all nodes forget its cached
-     * prefixes. */
-    gv_log(GV_LOG_INFO, "worker.flushed", GV_STR("worker", worker->url));
-}
-
 static json_t *failure_of(const struct gv_fan_out_reply *reply)
 {
     char what[64];
@@ -277,7 +263,7 @@ static void finish_flush(struct gv_fan_out *fan_out, struct gv_response *respons
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         const struct gv_fan_out_reply *reply = &fan_out->replies[i];
         if (gv_fan_out_reply_is_ok(reply)) {
-            gv_engine_api_forget_cache(fan_out->parts->shared, reply->worker);
+            gv_call_effects_forget_cache(fan_out->parts->shared, reply->worker);
             json_array_append_new(flushed_workers, json_string(reply->worker->url));
         } else {
             json_array_append_new(failed_workers, failure_of(reply));

@@ -259,14 +259,10 @@ struct gv_fan_out *gv_rl_api_describe(const struct gv_admin_parts *parts,
 
 /* ---- calls ---- */
 
-/* What the engine has replied, without the secrets of its settings; a new reference. Also tells the
- * node what a successful call has changed. */
+/* What the engine has replied, without the secrets of its settings; a new reference. */
 static json_t *take_outcome(const struct gv_fan_out_reply *reply)
 {
     char normal[GV_PATH_BYTES_MAX];
-    if (gv_fan_out_reply_is_ok(reply)) {
-        gv_all_workers_api_note_change(reply->fan_out, reply->worker);
-    }
     bool is_description = gv_path_normalise(gv_slice_text(reply->fan_out->plan.path), normal) &&
                           gv_path_is_description(GV_METHOD_GET, normal);
     json_t *body = is_description ? gv_engine_api_parse(gv_buf_slice(&reply->body))

@@ -1,9 +1,11 @@
 /* rollouts_api.c - see rollouts_api.h. */
 #include "admin/api/rollouts_api.h"
 
+#include "admin/api/call_effects.h"
 #include "admin/other_nodes.h"
 #include "grapevine/api/path.h"
 #include "grapevine/base/text.h"
+#include "grapevine/engines/admin_call.h"
 #include "grapevine/proxy/abort_log.h"
 
 #include <stdlib.h>
@@ -21,28 +23,58 @@ static bool is_text(const json_t *value)
            strlen(json_string_value(value)) == json_string_length(value);
 }
 
-/* `scope` may have "rid", and "models". Errors: GV_EINVAL these are wrong; GV_ENOMEM. */
+/* Append each text of the `list` with its NUL. NULL adds nothing. Errors: GV_EINVAL it is no list
+ * of texts, or is empty; as gv_buf_append(). */
+static enum gv_err append_texts(const json_t *list, struct gv_buf *out)
+{
+    enum gv_err err = list == NULL || json_array_size(list) > 0 ? GV_OK : GV_EINVAL;
+    for (size_t i = 0; i < json_array_size(list) && err == GV_OK; i++) {
+        const json_t *text = json_array_get(list, i);
+        err = !is_text(text) ? GV_EINVAL
+                             : gv_buf_append(out, gv_slice_of(json_string_value(text),
+                                                              json_string_length(text) + 1));
+    }
+    return err;
+}
+
+/* Nodes post to this path at engines, so it must be one that aborts. */
+static bool aborts_by_ids(const json_t *path)
+{
+    return is_text(path) && json_string_length(path) < GV_PATH_BYTES_MAX &&
+           strpbrk(json_string_value(path), "%?#\\") == NULL &&
+           gv_admin_call_effects(NULL, "POST", json_string_value(path),
+                                 gv_slice_text("{\"request_ids\":[\"0\"]}"))
+                   .aborts == GV_ABORTS_BY_IDS;
+}
+
+static struct gv_slice text_of(const json_t *text)
+{
+    return gv_slice_of(json_string_value(text), json_string_length(text));
+}
+
+/* `scope` may have "rid", and "models". If "rid" is a list of whole ids, it also has "path". They
+ * share that member because earlier releases ignore unknown ones, and would abort all requests.
+ * Errors: GV_EINVAL these are wrong; GV_ENOMEM. */
 static enum gv_err add_to_log(const struct gv_admin_parts *parts, const json_t *scope)
 {
     const json_t *rid = json_object_get(scope, "rid");
-    const json_t *models = json_object_get(scope, "models");
-    bool is_valid =
-        (rid == NULL || is_text(rid)) && (models == NULL || json_array_size(models) > 0);
-    enum gv_err err = is_valid ? GV_OK : GV_EINVAL;
+    const json_t *list = json_is_array(rid) ? rid : NULL;
+    const json_t *path = list != NULL ? json_object_get(scope, "path") : NULL;
+    bool is_valid = list != NULL ? aborts_by_ids(path) : rid == NULL || is_text(rid);
     struct gv_buf names;
+    struct gv_buf ids;
     gv_buf_init(&names, GV_MEM_GENERAL, GV_RESPONSE_BYTES_MAX);
-    for (size_t i = 0; i < json_array_size(models) && err == GV_OK; i++) {
-        const json_t *name = json_array_get(models, i);
-        err = !is_text(name) ? GV_EINVAL
-                             : gv_buf_append(&names, gv_slice_of(json_string_value(name),
-                                                                 json_string_length(name) + 1));
-    }
+    gv_buf_init(&ids, GV_MEM_GENERAL, GV_RESPONSE_BYTES_MAX);
+    enum gv_err err = is_valid ? append_texts(json_object_get(scope, "models"), &names) : GV_EINVAL;
+    err = err == GV_OK ? append_texts(list, &ids) : err;
     if (err == GV_OK) {
-        err = gv_abort_log_add(
-            parts->shared->abort_log,
-            (struct gv_abort_scope){gv_slice_of(json_string_value(rid), json_string_length(rid)),
-                                    gv_buf_slice(&names)});
+        err = gv_abort_log_add(parts->shared->abort_log,
+                               (struct gv_abort_scope){.rid = text_of(rid),
+                                                       .models = gv_buf_slice(&names),
+                                                       .ids = gv_buf_slice(&ids),
+                                                       .path = text_of(path)});
     }
+    gv_buf_deinit(&ids);
     gv_buf_deinit(&names);
     return err;
 }
@@ -59,9 +91,10 @@ void gv_rollouts_api_abort_here(const struct gv_admin_parts *parts,
     if (err == GV_OK) {
         gv_response_json(response, 200, json_pack("{s:s}", "node", parts->shared->node_name));
     } else if (err == GV_EINVAL) {
-        gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
-                            "'rid' must be a string, and 'models' a list of names; neither may be "
-                            "empty, but both may be left out");
+        gv_response_problem(
+            response, GV_PROBLEM_BAD_FIELD,
+            "'rid' must be a string, or a list of ids with the 'path' that aborts them, and "
+            "'models' a list of names; neither may be empty, but both may be left out");
     } else {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
     }
@@ -70,30 +103,40 @@ void gv_rollouts_api_abort_here(const struct gv_admin_parts *parts,
 
 /* ---- what a call to engines means for waiting requests ---- */
 
-/* The scope of the abort that `plan` is, without its models; a new reference. NULL: it is none.
- * vLLM's "request_ids" cannot name a waiting request, since the node chooses the ids for it. */
-static json_t *read_abort(const struct gv_fan_out_plan *plan)
+/* The scope of an abort of the `ids` at the engines' `target`; a new reference, or NULL. */
+static json_t *make_id_scope(const json_t *ids, const char *target)
 {
     char normal[GV_PATH_BYTES_MAX];
-    if (strcmp(plan->method, "POST") != 0 ||
-        !gv_path_normalise(gv_slice_text(plan->path), normal)) {
+    json_t *texts = json_array();
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        if (is_text(json_array_get(ids, i))) {
+            json_array_append(texts, json_array_get(ids, i));
+        }
+    }
+    json_t *scope = json_array_size(texts) > 0 &&
+                            gv_path_normalise(gv_slice_of(target, strcspn(target, "?")), normal)
+                        ? json_pack("{s:O, s:s}", "rid", texts, "path", normal)
+                        : NULL;
+    json_decref(texts);
+    if (!aborts_by_ids(json_object_get(scope, "path"))) {
+        json_decref(scope);
         return NULL;
     }
-    bool is_sglangs = strcmp(strrchr(normal, '/'), "/abort_request") == 0;
-    bool is_vllms = strcmp(strrchr(normal, '/'), "/abort_requests") == 0;
-    json_t *body = is_sglangs || is_vllms
-                       ? json_loadb((const char *)plan->body.data, plan->body.len, 0, NULL)
-                       : NULL;
-    const json_t *ids = json_object_get(body, "request_ids");
-    bool names_none =
-        ids == NULL || json_is_null(ids) || (json_is_array(ids) && json_array_size(ids) == 0);
-    json_t *scope = NULL;
-    if (is_sglangs ? json_is_true(json_object_get(body, "abort_all"))
-                   : json_is_object(body) && names_none) {
-        scope = json_object();
-    } else if (is_sglangs && is_text(json_object_get(body, "rid"))) {
-        scope = json_pack("{s:O}", "rid", json_object_get(body, "rid"));
+    return scope;
+}
+
+/* The scope of the abort that `plan` is, without its models; a new reference. NULL: it is none. */
+static json_t *read_abort(const struct gv_fan_out_plan *plan)
+{
+    enum gv_aborts aborts =
+        gv_admin_call_effects(NULL, plan->method, plan->path, plan->body).aborts;
+    if (aborts == GV_ABORTS_NONE || aborts == GV_ABORTS_ALL) {
+        return aborts == GV_ABORTS_ALL ? json_object() : NULL;
     }
+    json_t *body = json_loadb((const char *)plan->body.data, plan->body.len, 0, NULL);
+    json_t *scope = aborts == GV_ABORTS_BY_IDS
+                        ? make_id_scope(json_object_get(body, "request_ids"), plan->path)
+                        : json_pack("{s:O}", "rid", json_object_get(body, "rid"));
     json_decref(body);
     return scope;
 }
@@ -143,7 +186,9 @@ static bool limit_to_models(struct gv_engine_selection engines, json_t *scope)
             json_object_set_new(models, engines.workers[i]->models[j], json_true());
         }
     }
-    bool is_limited = remove_shared(engines, models) || engines.model != NULL;
+    /* Whole ids name their requests, whichever engines could serve them. */
+    bool has_ids = json_is_array(json_object_get(scope, "rid"));
+    bool is_limited = (!has_ids && remove_shared(engines, models)) || engines.model != NULL;
     json_t *names = json_array();
     for (void *at = json_object_iter(models); at != NULL; at = json_object_iter_next(models, at)) {
         json_array_append_new(names, json_string(json_object_iter_key(at)));
@@ -187,6 +232,8 @@ struct gv_fan_out *gv_rollouts_api_call_engines(const struct gv_admin_parts *par
     json_t *scope = read_abort(&plan);
     bool aborts = scope != NULL && limit_to_models(engines, scope);
     struct gv_fan_out *fan_out = NULL;
+    plan.on_asking = gv_call_effects_on_asking;
+    plan.on_reply = gv_call_effects_on_reply;
     if (aborts && !abort_everywhere(parts, request, scope, &plan)) {
         gv_registry_release(parts->shared->registry, engines.view);
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");

@@ -5,6 +5,7 @@
 #ifndef GV_API_ANSWER_FORMAT_H
 #define GV_API_ANSWER_FORMAT_H
 
+#include "grapevine/api/sign.h"
 #include "grapevine/api/verdict.h"
 
 /* What an event means for the course of its stream. */
@@ -53,6 +54,12 @@ struct gv_verdict gv_verdict_of_error_value(struct gv_slice error);
 
 /** Is the object `json` an error, or does it have a member "error"? Then `*failure` is set. */
 bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure);
+
+/** Find the sign in the event or body `json`, on which `*failure` is the verdict. If there is one,
+ * that becomes a refusal. `is_error_body`: it came with an error status. `read_sign` may be NULL.
+ */
+enum gv_sign gv_verdict_find_sign(gv_sign_read_fn read_sign, struct gv_slice json,
+                                  bool is_error_body, struct gv_verdict *failure);
 
 /** Return Anthropic's error type for `status`. The other APIs define no types, and use these
  * too. */

@@ -20,6 +20,15 @@ static void note_failure(struct gv_answer_reader *reader, struct gv_verdict fail
     reader->lacks_error = reader->form == GV_ANSWER_STREAM && failure.kind == GV_VERDICT_ABORTED;
 }
 
+/* The engine has reported `failure` in the event or body `json`. */
+static void note_error(struct gv_answer_reader *reader, struct gv_verdict failure,
+                       struct gv_slice json)
+{
+    reader->sign =
+        gv_verdict_find_sign(reader->read_sign, json, reader->form == GV_ANSWER_ERROR, &failure);
+    note_failure(reader, failure);
+}
+
 /* Hold the final event or body `json` back if it could hide an abort. Returns whether it is
  * held. */
 static bool hold_if_ambiguous(struct gv_answer_reader *reader, struct gv_slice json)
@@ -163,7 +172,7 @@ static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv
     struct gv_verdict failure = GV_VERDICT_ABORT;
     enum gv_event_role role = role_of(reader, event, &failure);
     if (role == GV_ROLE_FAILURE || (role == GV_ROLE_END && !reader->has_output)) {
-        note_failure(reader, failure);
+        note_error(reader, failure, gv_sse_data(event));
     } else if (role == GV_ROLE_FINISH && reader->checks_ends &&
                hold_if_ambiguous(reader, gv_sse_data(event))) {
         reader->has_last_event = true;
@@ -339,7 +348,7 @@ static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
         verdict.kind = GV_VERDICT_REFUSED;
         uint16_t status =
             reader->is_provided ? verdict.status : gv_verdict_engine_status(verdict.status, body);
-        note_failure(reader, is_later ? verdict : gv_verdict_of_error(status, body));
+        note_error(reader, is_later ? verdict : gv_verdict_of_error(status, body), body);
     } else if (reader->form == GV_ANSWER_WHOLE_STREAM) {
         (void)judge_events(reader, &body);
         reader->has_output =
@@ -349,7 +358,7 @@ static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
         reader->lacks_error = true;
     } else if ((format != NULL && body.len > 0 && format->judge_body(body, &verdict)) ||
                (reader->is_provided && is_bare_error(body, &verdict))) {
-        note_failure(reader, verdict);
+        note_error(reader, verdict, body);
     } else if (!reader->checks_ends || body.len == 0 || !hold_if_ambiguous(reader, body)) {
         note_output(reader);
     }

@@ -8,19 +8,12 @@
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
 /* Phrases in the engines' error messages that reveal a cause which the status does not. A row
- * applies to errors with its status or without any. If no row matches, the status alone decides. */
+ * applies to errors with its status or without any. If no row matches, the status alone decides.
+ * The words by which an engine says "not now" are in the file of its kind (sign.h). */
 static const struct phrase {
     const char *words;
     struct gv_verdict verdict;
 } phrases[] = {
-    {"currently busy", {GV_VERDICT_REFUSED, 503}},          /* vLLM */
-    {"server busy", {GV_VERDICT_REFUSED, 503}},             /* Ollama */
-    {"workers are busy", {GV_VERDICT_REFUSED, 503}},        /* Dynamo */
-    {"backlog limit", {GV_VERDICT_REFUSED, 503}},           /* vLLM */
-    {"Generation is paused", {GV_VERDICT_REFUSED, 503}},    /* vLLM 0.36 */
-    {"queue is full", {GV_VERDICT_REFUSED, 503}},           /* SGLang */
-    {"higher priority request", {GV_VERDICT_REFUSED, 503}}, /* SGLang */
-    {"waiting timeout", {GV_VERDICT_REFUSED, 503}},         /* SGLang */
     {"overloaded", {GV_VERDICT_REFUSED, 503}},              /* Anthropic's type */
     {"maximum context length", {GV_VERDICT_TOO_LONG, 400}}, /* vLLM, SGLang */
     {"maximum model length", {GV_VERDICT_TOO_LONG, 400}},   /* vLLM */
@@ -160,6 +153,31 @@ bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure)
     }
     *failure = gv_verdict_of_error_value(error);
     return true;
+}
+
+/* An event may also repeat the request or have output, so only its error is searched. */
+enum gv_sign gv_verdict_find_sign(gv_sign_read_fn read_sign, struct gv_slice json,
+                                  bool is_error_body, struct gv_verdict *failure)
+{
+    struct gv_slice error = json;
+    if (read_sign == NULL ||
+        (failure->kind != GV_VERDICT_FAILED && failure->kind != GV_VERDICT_REFUSED)) {
+        return GV_SIGN_NONE;
+    }
+    if (!is_error_body) {
+        (void)gv_splice_find_set(json, "response", &json);
+        if (!gv_splice_find_set(json, "meta_info", &json) ||
+            !gv_splice_find_set(json, "finish_reason", &error)) {
+            (void)find_error(json, &error);
+        }
+    }
+    bool may_refuse = failure->status == 503 || (!is_error_body && status_of(error) == 0);
+    error.len = error.len < GV_VERDICT_TEXT_BYTES ? error.len : GV_VERDICT_TEXT_BYTES;
+    enum gv_sign sign = may_refuse ? read_sign(error) : GV_SIGN_NONE;
+    if (sign != GV_SIGN_NONE) {
+        *failure = (struct gv_verdict){GV_VERDICT_REFUSED, 503};
+    }
+    return sign;
 }
 
 /* ---- errors as events ---- */

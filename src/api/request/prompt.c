@@ -234,6 +234,7 @@ static const struct gv_api_field common_fields[] = {
     {GV_SLICE("lora_path"), GV_FIELD_LORA},
     {GV_SLICE("cache_salt"), GV_FIELD_SALT},
     {GV_SLICE("rid"), GV_FIELD_ROUTER},
+    {GV_SLICE("request_id"), GV_FIELD_ROUTER},
     {GV_SLICE("data_parallel_rank"), GV_FIELD_ROUTER},
     {GV_SLICE("routed_dp_rank"), GV_FIELD_ROUTER},
     {GV_SLICE("disagg_prefill_dp_rank"), GV_FIELD_ROUTER},

@@ -120,11 +120,14 @@ static const struct gv_engine_question questions[] = {
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };
 
+static const struct gv_engine_sign signs[] = {{"workers are busy", GV_SIGN_BUSY}, {}};
+
 const struct gv_engine gv_engine_dynamo = {
     .name = "dynamo",
     .metric_prefix = "dynamo_frontend_",
     .read_metrics = read_metrics,
     .questions = questions,
+    .signs = signs,
     .loads = {{"/metrics", read_loads}},
     .checks_model_name = true,
     .lists_all_models = true,

@@ -4,6 +4,7 @@
 #include "engines/kinds/scrape.h"
 #include "grapevine/api/resume_methods.h"
 #include "grapevine/base/text.h"
+#include "grapevine/http/escape.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -43,6 +44,19 @@ const struct gv_engine *gv_engine_find(const char *runtime)
         }
     }
     return &unknown;
+}
+
+enum gv_sign gv_engines_read_sign(struct gv_slice text)
+{
+    for (size_t i = 0; i < ROW_COUNT; i++) {
+        for (const struct gv_engine_sign *at = rows[i]->signs; at != NULL && at->words != NULL;
+             at++) {
+            if (gv_escape_find(text, at->words) != NULL) {
+                return at->sign;
+            }
+        }
+    }
+    return GV_SIGN_NONE;
 }
 
 /* A prefill/decode pair cannot continue from token ids, because each question of that method would

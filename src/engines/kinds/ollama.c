@@ -66,10 +66,13 @@ static const struct gv_engine_question questions[] = {
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };
 
+static const struct gv_engine_sign signs[] = {{"server busy", GV_SIGN_FULL}, {}};
+
 const struct gv_engine gv_engine_ollama = {
     .name = "ollama",
     .owned_by = {"library"},
     .questions = questions,
+    .signs = signs,
     .read_residency = read_residency,
     .residency_path = "/api/ps",
     .read_runner = read_runner,

@@ -5,10 +5,12 @@
  * asked, so they come last. /metrics exists when the engine was started with --enable-metrics.
  */
 #include "engines/kinds/sglang_reports.h"
+#include "grapevine/engines/admin_call.h"
 #include "grapevine/engines/engine.h"
 
 #include "grapevine/api/adapter_ways.h"
 #include "grapevine/api/sample.h"
+#include <string.h>
 
 static const struct gv_engine_question questions[] = {
     {"/server_info", GV_ENGINE_ALWAYS, gv_sglang_read_server_info},
@@ -41,6 +43,84 @@ static const struct gv_engine_rank_test rank_tests[] = {
     {.sample = NULL},
 };
 
+static const struct gv_engine_sign signs[] = {
+    {"queue is full", GV_SIGN_FULL}, /* --max-queued-requests */
+    {"higher priority request", GV_SIGN_BUSY},
+    {"waiting timeout", GV_SIGN_BUSY},
+    {},
+};
+
+static void refine_update(struct gv_slice query, const json_t *body,
+                          struct gv_call_effects *effects)
+{
+    const json_t *flush = json_object_get(body, "flush_cache");
+    (void)query;
+    effects->empties_cache = !json_is_false(flush) &&
+                             !(json_is_number(flush) && json_number_value(flush) == 0) &&
+                             !gv_admin_call_is_false(json_string_value(flush));
+}
+
+/* The halts that the "tags" of a call about memory stand for. Without any, it is for all memory. */
+static unsigned halts_of_tags(const json_t *body)
+{
+    const json_t *tags = json_object_get(body, "tags");
+    unsigned halts = json_array_size(tags) == 0 ? GV_HALT_NO_WEIGHTS | GV_HALT_NO_CACHE : 0;
+    for (size_t i = 0; i < json_array_size(tags); i++) {
+        const char *tag = json_string_value(json_array_get(tags, i));
+        halts |= tag != NULL && strcmp(tag, "weights") == 0 ? GV_HALT_NO_WEIGHTS : 0;
+        halts |= tag != NULL && strcmp(tag, "kv_cache") == 0 ? GV_HALT_NO_CACHE : 0;
+    }
+    return halts;
+}
+
+static void refine_release(struct gv_slice query, const json_t *body,
+                           struct gv_call_effects *effects)
+{
+    (void)query;
+    effects->begins = halts_of_tags(body);
+    effects->empties_cache = (effects->begins & GV_HALT_NO_CACHE) != 0;
+}
+
+static void refine_resume(struct gv_slice query, const json_t *body,
+                          struct gv_call_effects *effects)
+{
+    (void)query;
+    effects->ends = halts_of_tags(body);
+}
+
+static void refine_abort(struct gv_slice query, const json_t *body, struct gv_call_effects *effects)
+{
+    (void)query;
+    if (json_is_true(json_object_get(body, "abort_all"))) {
+        effects->aborts = GV_ABORTS_ALL;
+    } else if (json_string_length(json_object_get(body, "rid")) > 0) {
+        effects->aborts = GV_ABORTS_BY_RID;
+    }
+}
+
+#define UPDATE .effects = {.during = GV_HALT_UPDATING}, .refine = refine_update
+
+static const struct gv_admin_call admin_calls[] = {
+    {"/pause_generation", .effects = {.begins = GV_HALT_PAUSED}},
+    {"/continue_generation", .effects = {.ends = GV_HALT_PAUSED}},
+    {"/release_memory_occupation", .refine = refine_release},
+    {"/release_memory_occupation", .refine = refine_release, .method = "GET"},
+    {"/resume_memory_occupation", .refine = refine_resume},
+    {"/resume_memory_occupation", .refine = refine_resume, .method = "GET"},
+    {"/update_weights_from_disk", UPDATE},
+    {"/update_weights_from_tensor", UPDATE},
+    {"/update_weights_from_distributed", UPDATE},
+    {"/update_weights_from_ipc", UPDATE},
+    {"/plugin_weight_update", UPDATE},
+    {"/flush_cache", .effects = {.empties_cache = true}},
+    {"/flush_cache", .effects = {.empties_cache = true}, .method = "GET"},
+    {"/abort_request", .refine = refine_abort},
+    {"/load_lora_adapter", .effects = {.adds_model = true}},
+    {"/load_lora_adapter_from_tensors", .effects = {.adds_model = true}},
+    {"/unload_lora_adapter", .effects = {.removes_model = true}},
+    {},
+};
+
 const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
     .rank_tests = rank_tests,
@@ -59,6 +139,9 @@ const struct gv_engine gv_engine_sglang = {
               {"/metrics", gv_sglang_read_load_metrics}},
     .slow_paths = {"/server_info", "/get_server_info"},
     .canaries = canaries,
+    .signs = signs,
+    .admin_calls = admin_calls,
+    .has_rank_queues = true,
     .ignores_model_name = true,
     .adapter_ways = gv_adapter_ways_of_sglang,
     .base_takes_slot = true,

@@ -8,9 +8,11 @@
  * gauge vllm:engine_sleep_state is used, which shows only /sleep.
  */
 #include "engines/kinds/vllm_metrics.h"
+#include "grapevine/engines/admin_call.h"
 #include "grapevine/engines/engine.h"
 
 #include "grapevine/api/sample.h"
+#include "grapevine/http/form.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -83,6 +85,69 @@ static const struct gv_engine_rank_test rank_tests[] = {
     {.sample = NULL},
 };
 
+static const struct gv_engine_sign signs[] = {
+    {"currently busy", GV_SIGN_FULL}, /* --max-num-queued-reqs */
+    {"backlog limit", GV_SIGN_BUSY},  /* --max-num-queued-tokens */
+    {"Generation is paused", GV_SIGN_PAUSED},
+    {"currently scaling", GV_SIGN_SCALING}, /* at every path but /health */
+    {},
+};
+
+static void refine_pause(struct gv_slice query, const json_t *body, struct gv_call_effects *effects)
+{
+    char value[8];
+    (void)body;
+    effects->empties_cache =
+        !gv_query_find(query, "clear_cache", value, sizeof value) || !gv_admin_call_is_false(value);
+}
+
+/* Level 0 only pauses. */
+static void refine_sleep(struct gv_slice query, const json_t *body, struct gv_call_effects *effects)
+{
+    char value[8];
+    (void)body;
+    effects->empties_cache =
+        !gv_query_find(query, "level", value, sizeof value) || strcmp(value, "0") != 0;
+}
+
+static void refine_abort(struct gv_slice query, const json_t *body, struct gv_call_effects *effects)
+{
+    const json_t *ids = json_object_get(body, "request_ids");
+    (void)query;
+    if (json_array_size(ids) > 0) {
+        effects->aborts = GV_ABORTS_BY_IDS;
+    } else if (json_is_object(body) && (ids == NULL || json_is_null(ids) || json_is_array(ids))) {
+        effects->aborts = GV_ABORTS_ALL;
+    }
+}
+
+/* The calls that update weights leave the cache alone. The pause before them empties it. */
+static const struct gv_admin_call admin_calls[] = {
+    {"/pause", .effects = {.during = GV_HALT_PAUSED, .begins = GV_HALT_PAUSED},
+     .refine = refine_pause},
+    {"/sleep", .effects = {.during = GV_HALT_PAUSED, .begins = GV_HALT_PAUSED},
+     .refine = refine_sleep},
+    {"/resume", .effects = {.ends = GV_HALT_ALL}},
+    {"/wake_up", .effects = {.ends = GV_HALT_ALL}},
+    {"/release_kv_cache_memory", .effects = {.empties_cache = true}},
+    {"/reset_prefix_cache", .effects = {.empties_cache = true}},
+    {"/abort_requests", .refine = refine_abort},
+    {"/load_lora_adapter", .effects = {.adds_model = true}},
+    {"/unload_lora_adapter", .effects = {.removes_model = true}},
+    {"/adapters", .effects = {.adds_model = true}}, /* this and the next are for SageMaker */
+    {"/adapters/", .effects = {.removes_model = true}, .method = "DELETE"},
+    {},
+};
+
+/* The header takes the place of the body's "request_id", except in the Responses API. */
+static const struct gv_id_form id_forms[] = {
+    {"chat", "chatcmpl-", false},
+    {"messages", "chatcmpl-", false},
+    {"completions", "cmpl-", true},
+    {"tokens", "generate-tokens-", false},
+    {},
+};
+
 const struct gv_engine gv_engine_vllm = {
     .name = "vllm",
     .rank_tests = rank_tests,
@@ -108,6 +173,9 @@ const struct gv_engine gv_engine_vllm = {
     .loads = {{"/metrics", gv_vllm_read_loads}},
     .read_residency = gv_vllm_read_residency,
     .canaries = canaries,
+    .signs = signs,
+    .admin_calls = admin_calls,
+    .id_forms = id_forms,
     .sleep_path = "/is_sleeping",
     .flags = {.prefix_cache = {.name = "--enable-prefix-caching"},
               .cached_tokens = {.name = "--enable-prompt-tokens-details"},

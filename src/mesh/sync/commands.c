@@ -9,6 +9,7 @@
  * While there are few commands, each wakes the mesh thread. When there are many, it handles them in
  * rounds, so that their effects leave in one write for each peer.
  */
+#include "grapevine/routing/health/not_now.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/sync/provider_sync.h"
 #include "mesh/sync/rule_sync.h"
@@ -340,6 +341,15 @@ static void set_health(struct gv_mesh *mesh, const struct health_command *comman
     health.state = (Mesh__WorkerState)command->state;
     health.since_ms = now.wall_ms;
     health.reason = gv_record_text(command->reason);
+    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(command->url));
+    if (worker != NULL) {
+        struct gv_order order = gv_not_now_order(mesh->options.load, worker->index);
+        health.ordered_at_ms = order.at_ms;
+        health.halts = order.halts;
+        health.queue_limit = gv_not_now_shown_limit(mesh->options.load, worker->index, now.now_ms);
+    }
+    gv_registry_release(mesh->options.registry, view);
     struct gv_node_record record = {
         .kind = GV_KIND_HEALTH, .key = gv_slice_text(command->url), .health = &health};
     gv_gossip_put_own(mesh->gossip, &record, now);

@@ -6,6 +6,7 @@
  * has left.
  */
 #include "grapevine/routing/estimation/batch_limit.h"
+#include "grapevine/routing/health/not_now.h"
 #include "mesh/mesh_internal.h"
 
 #include "mesh/sync/admission_sync.h"
@@ -270,6 +271,12 @@ static void check_soon(struct gv_mesh *mesh, struct gv_slice url, const Mesh__He
                                   : own == GV_WORKER_READY;
     if (has_fallen || (differs && gv_turns_are_taken(mesh->remote_state.turns))) {
         gv_load_suspect(mesh->options.load, worker->index);
+    }
+    if (worker != NULL) {
+        gv_not_now_merge_order(mesh->options.load, worker->index,
+                               (struct gv_order){from->ordered_at_ms, from->halts});
+        gv_not_now_adopt_limit(mesh->options.load, worker->index, is_new ? from->queue_limit : 0,
+                               gv_mesh_now().now_ms);
     }
     gv_registry_release(mesh->options.registry, view);
 }

@@ -2,6 +2,7 @@
 #include "proxy/migration/stall.h"
 
 #include "grapevine/engines/engine.h"
+#include "grapevine/routing/health/not_now.h"
 #include "grapevine/routing/health/outlier.h"
 #include "proxy/place/leg_ranks.h"
 #include "proxy/retry/blast_radius.h"
@@ -118,7 +119,10 @@ static struct gv_stall judge_leg(const struct gv_request *request, uint32_t i, u
     bool is_answering = gv_retry_is_answering(&request->retry);
     bool is_paused =
         leg->endpoint->provider == NULL && gv_activity_is_withheld(shared->activity, engine);
-    if (has_shut_down(request, leg, now_ms) || (is_paused && !is_answering)) {
+    /* A trainer that pauses its engines means their rollouts to go on there. */
+    bool stays = is_paused && shared->config->enable_rl &&
+                 gv_not_now_order(shared->load, leg->worker).halts != 0;
+    if (has_shut_down(request, leg, now_ms) || (is_paused && !is_answering && !stays)) {
         return (struct gv_stall){GV_CAUSE_SILENT, i, false};
     }
     struct gv_outlier outlier = gv_outlier_get(shared->load, leg->worker);

@@ -158,7 +158,8 @@ static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *
         enum gv_hold_reason reason = leg->decision.hold.reason;
         if (leg->worker[0] == '\0') {
             awaits_worker =
-                awaits_worker && (gv_exemption_has_paused_engine(shared, explain->view, plan, i) ||
+                awaits_worker && (gv_exemption_has_paused_engine(shared, explain->view, plan, i,
+                                                                 gv_clock_us() / 1000) ||
                                   gv_exemption_start_wait_ms(shared, explain->view, plan) > 0);
         } else if (reason != GV_HOLD_NONE && explain->problem == GV_PROBLEM_NONE &&
                    explain->wait.reason == NULL) {

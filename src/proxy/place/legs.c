@@ -3,6 +3,7 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
+#include "grapevine/routing/health/not_now.h"
 #include "grapevine/routing/placement/sides.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "proxy/attribution/prefill_causes.h"
@@ -156,6 +157,8 @@ static bool has_room(void *owner, const struct gv_worker *worker)
     const struct gv_request *request = owner;
     return !gv_activity_is_full(request->proxy->shared->activity, worker->index,
                                 gv_request_now_ms(request)) &&
+           gv_not_now_has_room(request->proxy->shared->load, worker, 1,
+                               gv_request_now_ms(request)) &&
            (request->retry.has_begun ? can_continue(owner, worker) : is_permitted(owner, worker));
 }
 

@@ -1,6 +1,7 @@
 /* leg_answer.c - see leg_answer.h. */
 #include "proxy/relay/leg_answer.h"
 
+#include "grapevine/engines/engine.h"
 #include "grapevine/routing/health/outlier.h"
 #include "proxy/place/leg_ranks.h"
 #include "proxy/relay/abort_check.h"
@@ -13,6 +14,7 @@ void gv_leg_begin_answer(struct gv_request *request, struct gv_leg *leg, const s
     leg->head_at_ms = gv_request_now_ms(request);
     gv_answer_reader_begin(&leg->reader, request->client->api, &leg->answer,
                            request->proxy->shared->config->held_response_bytes);
+    leg->reader.read_sign = gv_engines_read_sign;
     /* A stream may be continued, or end with an error event, so no length can be promised. */
     if (leg->reader.form == GV_ANSWER_STREAM) {
         leg->answer.has_content_length = false;

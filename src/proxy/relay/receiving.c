@@ -7,6 +7,7 @@
 #include "proxy/migration/stall.h"
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
+#include "proxy/place/deferral.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
 #include "proxy/relay/provider_answer.h"
@@ -75,7 +76,9 @@ static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_sli
 static void take_head(struct gv_request *request, uint32_t i)
 {
     const struct gv_leg *leg = &request->legs[i];
-    gv_request_report(request, gv_leg_events_head(request, i));
+    struct gv_retry_event head = gv_leg_events_head(request, i);
+    gv_deferral_judge(request, &head);
+    gv_request_report(request, head);
     if (gv_retry_state(&request->retry) != GV_RETRY_WAITING || !leg->has_head ||
         i != request->retry.answer_leg || request->retry.is_buffering) {
         return;
@@ -253,7 +256,7 @@ void gv_receiving_follow_reader(struct gv_request *request, uint32_t i, struct g
     }
     if (!reader->is_holding) {
         take_end(request, i);
-    } else if (!gv_abort_check_start(request, i, take_held)) {
+    } else if (gv_aborting_is_known(request, i) || !gv_abort_check_start(request, i, take_held)) {
         take_held(request, i);
     }
 }

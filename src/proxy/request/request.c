@@ -291,6 +291,7 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         }
         return;
     }
+    gv_aborting_pass_on(request);
     gv_receiving_tick(request, now_ms);
     gv_inquiry_calls_tick(request, now_ms);
     gv_continuation_tick(request, now_ms);

@@ -281,11 +281,25 @@ static void refuse_to_resume(struct gv_retry *retry, const struct gv_retry_event
     }
 }
 
+static void defer(struct gv_retry *retry, struct gv_retry_effects *effects)
+{
+    GV_ASSERT(gv_retry_may_defer(retry));
+    retry->past_count += 1;
+    retry->is_free = true;
+    retry->last_cause = GV_CAUSE_STATUS;
+    cancel_all(retry, effects);
+    pick_again(retry, effects);
+}
+
 static void on_head(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                     struct gv_retry_effects *effects)
 {
     retry->legs[event->leg].status = event->status;
     if (is_success(event->status)) {
+        return;
+    }
+    if (event->is_deferred) {
+        defer(retry, effects);
         return;
     }
     bool is_retryable = is_worth_retry(event);

@@ -121,6 +121,15 @@ bool gv_retry_is_possible(const struct gv_retry *retry, const struct gv_retry_ev
             !gv_retry_is_late(retry, gv_retry_wake_at_ms(retry, event, now_ms)));
 }
 
+bool gv_retry_may_defer(const struct gv_retry *retry)
+{
+    return gv_retry_state(retry) == GV_RETRY_WAITING && retry->limits.max_attempts > 1 &&
+           !retry->has_begun && !retry->is_held && !retry->has_standby && !retry->is_buffering &&
+           !retry->is_at_provider && !retry->is_free &&
+           gv_retry_attempts(retry) + 1 <= retry->limits.max_attempts &&
+           retry->crash_count + 2 <= GV_RETRY_CRASHES_MAX;
+}
+
 bool gv_retry_may_move(const struct gv_retry *retry, const struct gv_retry_event *event)
 {
     if (!retry->legs[event->leg].is_active || retry->is_buffering || !event->can_continue ||

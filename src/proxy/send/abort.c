@@ -40,15 +40,26 @@ void gv_abort_send(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_
     char json[RID_BYTES_MAX + sizeof "{\"rid\":}"];
     int rid_len = rid.len <= RID_BYTES_MAX ? (int)rid.len : 0;
     snprintf(json, sizeof json, "{\"rid\":%.*s}", rid_len, (const char *)rid.data);
+    gv_abort_post(proxy, endpoint, index, path, gv_slice_text(rid_len > 0 ? json : ""));
+}
+
+void gv_abort_post(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_t index,
+                   const char *path, struct gv_slice json)
+{
+    const struct gv_worker *worker =
+        proxy->closing ? NULL : gv_registry_find_index(proxy->view, index);
+    if (worker == NULL) {
+        return;
+    }
     const struct gv_http_call_request request = {
         .worker = worker,
         .api_key = gv_config_worker_admin_key(proxy->shared->config, worker->by_operator),
         .method = "POST",
         .path = path,
-        .json = gv_slice_text(json),
+        .json = json,
         .timeout_ms = GV_ABORT_TIMEOUT_MS,
         .on_done = on_done};
-    if (rid_len == 0 || proxy->worker_calls.count >= GV_ABORTS_MAX ||
+    if (json.len == 0 || proxy->worker_calls.count >= GV_ABORTS_MAX ||
         gv_http_call_start(&proxy->worker_calls, endpoint, &request, NULL) != GV_OK) {
         count("dropped");
     }

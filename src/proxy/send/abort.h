@@ -24,6 +24,10 @@
 void gv_abort_send(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_t worker,
                    struct gv_slice rid);
 
+/** Send `json` to `path` at the engine of `worker`. An empty body is only counted as dropped. */
+void gv_abort_post(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_t worker,
+                   const char *path, struct gv_slice json);
+
 /** Time has passed: end the calls that have timed out. */
 void gv_aborts_tick(struct gv_proxy *proxy, uint64_t now_ms);
 

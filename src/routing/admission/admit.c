@@ -2,6 +2,7 @@
 #include "routing/admission/admit.h"
 
 #include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/health/not_now.h"
 #include "routing/admission/budgets.h"
 #include "routing/admission/partition.h"
 #include <math.h>
@@ -347,6 +348,14 @@ bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_
             mark_least_crowded(&applicant, chosen, is_open);
             must_move = true;
         }
+    }
+    /* No credit gets a request into an engine that would refuse it. */
+    if (hold->reason == GV_HOLD_NONE && gv_not_now_has_limits(policy->load, request->now_ms) &&
+        !gv_not_now_has_room(policy->load, request->eligible[chosen], 1 + request->extra_sequences,
+                             request->now_ms)) {
+        hold->reason = GV_HOLD_SLOTS;
+        hold->is_forced = false;
+        hold->passing_blocks = 0;
     }
     if (hold->reason != GV_HOLD_NONE) {
         hold->quote = quote_of(&applicant, chosen);

@@ -55,9 +55,25 @@ struct batch {
     _Atomic uint64_t prefill_end_ms; /* the latest end of the prefills that reports have shown */
 };
 
+/* See not_now.h. */
+struct not_now {
+    _Atomic uint64_t
+        limited_until_ms; /* the members up to `held_at_ms` are meaningful until then */
+    _Atomic uint32_t limit;
+    _Atomic uint32_t shown;     /* the limit by the last refusal; 0 if it is another node's */
+    _Atomic uint32_t raise;     /* the last step by which it was raised since then; 0: none */
+    _Atomic uint32_t doublings; /* of the time until the first raise */
+    _Atomic bool is_brief;
+    _Atomic uint64_t held_ms; /* for which it has held requests back since it last changed */
+    _Atomic uint64_t held_at_ms;
+    _Atomic uint64_t away_until_ms;
+    _Atomic uint64_t order; /* its time, and its halts in the lowest bits */
+};
+
 struct cell {
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
     struct batch batch;
+    struct not_now not_now;
     _Atomic bool is_suspect;
     _Atomic uint32_t reporting; /* one bit per kind of request */
     /* Outlier detection. */
@@ -95,6 +111,7 @@ struct gv_load_table {
     struct gv_store_table stores;
     struct residents *_Atomic residents[GV_WORKERS_MAX]; /* owned; NULL until they are needed */
     _Atomic bool has_residents;
+    _Atomic uint64_t limited_until_ms, away_until_ms; /* the latest of any worker */
 };
 
 /* residency.c */

@@ -1,4 +1,5 @@
 /* filters.c - the table of filters, and the questions that it answers; see eligibility.h. */
+#include "grapevine/routing/health/not_now.h"
 #include "routing/filter/eligibility.h"
 
 #include "grapevine/routing/estimation/residency.h"
@@ -135,6 +136,10 @@ static inline bool is_in_reach(const struct scan *scan, const struct gv_worker *
     const struct gv_eligibility *search = &scan->search;
     const struct gv_placement *placement = search->placement;
     const struct gv_placement_query *query = search->query;
+    if (worker->state == GV_WORKER_READY &&
+        gv_not_now_is_away(placement->load, worker->index, query->now_ms)) {
+        return query->plan->has_holder && query->plan->text_bytes == 0;
+    }
     if (search->reach == GV_REACH_UNHEALTHY) {
         return may_try(placement->activity, worker, query->now_ms) &&
                !gv_outlier_get(placement->load, worker->index).is_ejected;

@@ -3,6 +3,8 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/routing/estimation/residency.h"
+#include "grapevine/routing/health/not_now.h"
+#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/admission/admit.h"
 #include "routing/admission/swap_accounting.h"
@@ -137,6 +139,33 @@ static bool needs_rank(const struct gv_eligibility *search)
            strcmp(protocol, "vllm-mooncake") == 0;
 }
 
+/* Keep those of the first `count` of placement->eligible that are below their queue limit, and
+ * return their number. If there is none that computes, all stay, and admission holds the request.
+ */
+static uint32_t keep_with_room(const struct gv_eligibility *search, uint32_t count)
+{
+    const struct gv_placement_query *query = search->query;
+    const struct gv_worker **eligible = search->placement->eligible;
+    struct gv_load_table *load = search->placement->load;
+    uint32_t sequences = 1 + query->plan->extra_sequences;
+    if (!gv_not_now_has_limits(load, query->now_ms) || gv_eligibility_is_targeted(search)) {
+        return count;
+    }
+    uint32_t kept = 0;
+    bool has_choice = false;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct gv_worker *target = eligible[i];
+        if (gv_not_now_has_room(load, target, sequences, query->now_ms)) {
+            has_choice = has_choice || !gv_outlier_get(load, target->index).is_frozen;
+            eligible[i] = eligible[kept];
+            eligible[kept++] = target;
+        } else if (!query->dry) {
+            gv_not_now_note_hold(load, target, sequences, query->now_ms);
+        }
+    }
+    return has_choice ? kept : count;
+}
+
 /* Let the policy choose among the targets of the eligible workers. */
 static enum gv_pick_result decide(const struct gv_eligibility *search,
                                   struct gv_reservation *reservation)
@@ -146,6 +175,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search,
         policy_of(search->placement, gv_eligibility_pool(search), search->query->routing_key);
     uint32_t count =
         gv_eligibility_candidates(search, gv_policy_uses_prefix(policy) || needs_rank(search));
+    count = keep_with_room(search, count);
     struct gv_policy_request request = request_of(search, count);
     gv_policy_decide(policy, &request, decision);
     if (decision->rule == GV_RULE_NONE) {

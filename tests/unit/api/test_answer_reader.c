@@ -2,6 +2,7 @@
 #include "grapevine/api/answer_reader.h"
 #include "grapevine/api/sse.h"
 #include "grapevine/base/prng.h"
+#include "grapevine/http/escape.h"
 #include "grapevine/http/splice.h"
 #include "support/answers.h"
 #include "support/suite.h"
@@ -59,6 +60,12 @@ static size_t read_all(struct gv_answer_reader *reader, struct gv_slice body, st
     return passed_bytes;
 }
 
+/* It stands for the signs that the kinds of engines declare. */
+static enum gv_sign read_sign(struct gv_slice text)
+{
+    return gv_escape_find(text, "queue is full") != NULL ? GV_SIGN_FULL : GV_SIGN_NONE;
+}
+
 static void every_ending_has_its_verdict_and_only_output_passes(void)
 {
     static const struct gv_verdict wanted[] = {{GV_VERDICT_OUTPUT, 200},
@@ -79,6 +86,7 @@ static void every_ending_has_its_verdict_and_only_output_passes(void)
         struct gv_head head = plan.is_stream ? stream_head : sized(200, len);
         struct gv_answer_reader reader = {0};
         gv_answer_reader_begin(&reader, api_of(plan.api), &head, WHOLE_BYTES_MAX);
+        reader.read_sign = read_sign;
         size_t passed = read_all(&reader, gv_slice_of(body, len), &prng);
         CU_ASSERT_EQUAL(reader.verdict.kind, wanted[plan.end].kind);
         CU_ASSERT_EQUAL(reader.verdict.status, wanted[plan.end].status);
@@ -143,6 +151,7 @@ static struct gv_verdict verdict_on(enum gv_api api, struct gv_head head, const 
     struct gv_prng prng;
     gv_prng_init(&prng, strlen(body));
     gv_answer_reader_begin(&reader, api, &head, WHOLE_BYTES_MAX);
+    reader.read_sign = read_sign;
     (void)read_all(&reader, gv_slice_text(body), &prng);
     struct gv_verdict verdict = reader.verdict;
     gv_answer_reader_reset(&reader);
@@ -156,13 +165,11 @@ static void error_means_the_same_as_a_status_and_as_an_event(void)
         enum gv_verdict_kind kind;
         const char *message;
     } rows[] = {
-        {503, GV_VERDICT_REFUSED, "The engine is currently busy and cannot accept new requests."},
-        {503, GV_VERDICT_REFUSED, "The engine has reached its prefill token backlog limit."},
-        {503, GV_VERDICT_REFUSED, "Request waiting timeout reached."},
         {429, GV_VERDICT_REFUSED, "slow down"},
         {503, GV_VERDICT_FAILED, "Loading model"},
         {500, GV_VERDICT_FAILED, "CUDA device is busy or unavailable"},
-        {503, GV_VERDICT_REFUSED, "Generation is paused. Please retry after it resumes."},
+        {503, GV_VERDICT_REFUSED, "The request queue is full."},
+        {500, GV_VERDICT_FAILED, "The request queue is full."},
         {500, GV_VERDICT_STOPPED, "EngineCore encountered an issue."},
         {500, GV_VERDICT_STOPPED, "The server had an error while processing your request."},
         {500, GV_VERDICT_FAILED, "The server had an error while processing your request. Sorry!"},

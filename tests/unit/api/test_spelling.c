@@ -196,6 +196,12 @@ static void note_transcript(struct gv_transcript *transcript, struct gv_buf *sum
     }
 }
 
+/* It stands for the signs that the kinds of engines declare. */
+static enum gv_sign read_sign(struct gv_slice text)
+{
+    return gv_escape_find(text, "queue is full") != NULL ? GV_SIGN_FULL : GV_SIGN_NONE;
+}
+
 /* Read the response in pieces of up to `most` bytes. Returns its verdict. */
 static struct gv_verdict summarise(struct exchange exchange, size_t most, struct gv_prng *prng,
                                    struct gv_buf *summary)
@@ -218,6 +224,7 @@ static struct gv_verdict summarise(struct exchange exchange, size_t most, struct
     gv_transcript_init(&relay.transcript, relay.api, MAX_BYTES);
     relay.transcript.held_bytes_max = MAX_BYTES;
     gv_answer_reader_begin(reader, relay.api, &head, MAX_BYTES);
+    reader->read_sign = read_sign;
     for (size_t at = 0, len; at < body.len; at += len) {
         len = most >= body.len ? most : 1 + gv_prng_below(prng, most);
         struct gv_slice bytes =

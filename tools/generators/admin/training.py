@@ -205,9 +205,16 @@ TRAINING = {
         "abortWaitingRequests",
         "Abort the requests that are queued at this node",
         ok(record(node=NODE)),
-        "A node passes `/abort_request` and `/abort_requests` on to the others with this route. No engine is called.",
+        "A node passes `/abort_request` and `/abort_requests` on to the others with this route. An engine is called "
+        "only for a request that the node has sent to it under another id.",
         body=record(
-            rid=Maybe(text("Only the requests whose `rid` begins with this.", minLength=1)),
+            rid=Maybe(
+                {
+                    "description": "Only the requests whose `rid` begins with this, or whose whole id is in this list.",
+                    "anyOf": [text(minLength=1), array(text(minLength=1), minItems=1)],
+                }
+            ),
+            path=Maybe(text("With a list in `rid`, the path at which engines abort by id.")),
             models=Maybe(array(text(minLength=1), "Only the requests for these models.", minItems=1)),
         ),
         example={"models": ["policy"]},

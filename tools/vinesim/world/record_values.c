@@ -198,10 +198,25 @@ static uint16_t hash_queue(struct gv_slice packed)
     return hash_bytes(gv_slice_of(bytes, len));
 }
 
+/* The old form has neither an order nor a queue limit. */
+static uint16_t hash_health(struct gv_slice packed)
+{
+    uint8_t bytes[GV_UNKNOWN_VALUE_MAX];
+    Mesh__Health *health = mesh__health__unpack(NULL, packed.len, packed.data);
+    GV_ASSERT(health != NULL && packed.len <= sizeof bytes);
+    health->ordered_at_ms = 0;
+    health->halts = 0;
+    health->queue_limit = 0;
+    size_t len = mesh__health__pack(health, bytes);
+    mesh__health__free_unpacked(health, NULL);
+    return hash_bytes(gv_slice_of(bytes, len));
+}
+
 uint16_t record_value_hash(uint32_t number, struct gv_slice packed)
 {
-    return packed.len == 0           ? 0
-           : number == GV_KIND_LOAD  ? hash_load(packed)
-           : number == GV_KIND_QUEUE ? hash_queue(packed)
-                                     : hash_bytes(packed);
+    return packed.len == 0            ? 0
+           : number == GV_KIND_LOAD   ? hash_load(packed)
+           : number == GV_KIND_HEALTH ? hash_health(packed)
+           : number == GV_KIND_QUEUE  ? hash_queue(packed)
+                                      : hash_bytes(packed);
 }

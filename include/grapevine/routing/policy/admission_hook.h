@@ -16,7 +16,7 @@
     X(NONE, "none", "it is not queued")                                                            \
     X(MEMORY, "memory", "it would evict sessions that are still in use, at every worker")          \
     X(PREFILL, "prefill", "every worker is computing other long prompts")                          \
-    X(SLOTS, "slots", "every worker has more requests than its engine runs at a time")             \
+    X(SLOTS, "slots", "every worker has more requests than its engine runs at a time, or accepts") \
     X(TURN, "turn", "other requests are ahead of it")
 
 enum gv_hold_reason {

@@ -40,8 +40,10 @@ void gv_abort_log_free(struct gv_abort_log *log)
     gv_mem_free(GV_MEM_GENERAL, log);
 }
 
-static struct gv_slice copy_to(uint8_t *to, struct gv_slice text)
+static struct gv_slice copy_to(uint8_t **end, struct gv_slice text)
 {
+    uint8_t *to = *end;
+    *end += text.len;
     if (text.len > 0) {
         memcpy(to, text.data, text.len);
     }
@@ -51,12 +53,16 @@ static struct gv_slice copy_to(uint8_t *to, struct gv_slice text)
 enum gv_err gv_abort_log_add(struct gv_abort_log *log, struct gv_abort_scope scope)
 {
     struct entry *entry =
-        gv_mem_new(GV_MEM_GENERAL, sizeof *entry + scope.rid.len + scope.models.len);
+        gv_mem_new(GV_MEM_GENERAL, sizeof *entry + scope.rid.len + scope.models.len +
+                                       scope.ids.len + scope.path.len);
     if (entry == NULL) {
         return GV_ENOMEM;
     }
-    entry->scope.rid = copy_to(entry->text, scope.rid);
-    entry->scope.models = copy_to(entry->text + scope.rid.len, scope.models);
+    uint8_t *end = entry->text;
+    entry->scope.rid = copy_to(&end, scope.rid);
+    entry->scope.models = copy_to(&end, scope.models);
+    entry->scope.ids = copy_to(&end, scope.ids);
+    entry->scope.path = copy_to(&end, scope.path);
     gv_mutex_lock(&log->lock);
     struct entry **place = &log->entries[log->count % GV_ABORT_LOG_ENTRIES_MAX];
     gv_mem_free(GV_MEM_GENERAL, *place);

@@ -2,19 +2,25 @@
 #include "proxy/place/queue/aborting.h"
 
 #include "grapevine/api/aborted_answer.h"
+#include "grapevine/api/path.h"
 #include "grapevine/base/log.h"
+#include "grapevine/engines/admin_call.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/http/escape.h"
 #include "grapevine/http/splice.h"
 #include "grapevine/proxy/abort_log.h"
 #include "proxy/names/model_plans.h"
 #include "proxy/request/request_internal.h"
+#include "proxy/send/abort.h"
+#include <stdlib.h>
 
 #define WARN_EVERY_MS 60000u
 
 void gv_aborting_init(struct gv_request *request)
 {
     uint64_t count = gv_abort_log_count(request->proxy->shared->abort_log);
-    request->aborting = (struct gv_aborting){.arrival_count = count, .read_count = count};
+    request->aborting =
+        (struct gv_aborting){.arrival_count = count, .read_count = count, .sent_count = count};
 }
 
 void gv_aborting_deinit(struct gv_request *request)
@@ -22,6 +28,10 @@ void gv_aborting_deinit(struct gv_request *request)
     if (request->aborting.rid != NULL) {
         gv_mem_free(GV_MEM_REQUEST, request->aborting.rid);
         request->aborting.rid = NULL;
+    }
+    if (request->aborting.request_id != NULL) {
+        gv_mem_free(GV_MEM_REQUEST, request->aborting.request_id);
+        request->aborting.request_id = NULL;
     }
 }
 
@@ -76,6 +86,67 @@ static bool has_rid(struct gv_slice rid, struct gv_slice prefix)
     return has_any;
 }
 
+/* This is done before the first attempt, since the body may be freed while the engine computes. */
+static void keep_request_id(struct gv_request *request)
+{
+    struct gv_aborting *aborting = &request->aborting;
+    struct gv_slice id;
+    if (aborting->request_id != NULL || !request->prompt.has_router_fields) {
+        return;
+    }
+    bool is_text = gv_splice_find_set(gv_buf_slice(&request->body), "request_id", &id) &&
+                   id.len >= 2 && id.data[0] == '"';
+    aborting->request_id = gv_mem_new(GV_MEM_REQUEST, is_text ? id.len : 1);
+    if (aborting->request_id != NULL && is_text) {
+        size_t len =
+            gv_escape_decode(gv_slice_of(id.data + 1, id.len - 2), (uint8_t *)aborting->request_id);
+        aborting->request_id[len] = '\0';
+    }
+}
+
+/* Does `id` name the request, or one of its prompts? See gv_id_form_matches(). */
+static bool is_named(const struct gv_request *request, struct gv_slice id, uint32_t *prompt)
+{
+    const struct gv_id_form *form = gv_id_form_find(NULL, request->client->api);
+    const char *own = request->aborting.request_id;
+    return request->client->steering != GV_STEERING_TENANT &&
+           (gv_id_form_matches(form, id, gv_slice_text(own != NULL ? own : ""), prompt) ||
+            gv_id_form_matches(form, id, gv_slice_text(request->client->request_id), prompt));
+}
+
+static struct gv_slice take_text(struct gv_slice *texts)
+{
+    struct gv_slice text = gv_slice_text((const char *)texts->data);
+    *texts = gv_slice_of(texts->data + text.len + 1, texts->len - text.len - 1);
+    return text;
+}
+
+static uint32_t prompt_count(const struct gv_request *request)
+{
+    return request->plan.batch_size > 1 ? request->plan.batch_size : 1;
+}
+
+/* As with "rid", a batch is aborted in the node only if all its prompts are named. */
+static bool has_id(const struct gv_request *request, struct gv_slice ids)
+{
+    uint32_t next = 0;
+    for (bool has_grown = true; has_grown && next < prompt_count(request);) {
+        has_grown = false;
+        for (struct gv_slice rest = ids; rest.len > 0;) {
+            uint32_t prompt;
+            if (!is_named(request, take_text(&rest), &prompt)) {
+                continue;
+            }
+            if (prompt == GV_ID_ALL_PROMPTS) {
+                return true;
+            }
+            has_grown = has_grown || prompt == next;
+            next += prompt == next ? 1 : 0;
+        }
+    }
+    return next >= prompt_count(request);
+}
+
 /* The model of the plan's key, which is the default model if the request names none. */
 static struct gv_slice model_of(const struct gv_plan *plan)
 {
@@ -102,13 +173,15 @@ static bool is_in_scope(void *owner, const struct gv_abort_scope *scope)
 {
     struct gv_request *request = owner;
     return (scope->models.len == 0 || has_model(scope->models, model_of(&request->plan))) &&
-           (scope->rid.len == 0 || has_rid(find_rid(request), scope->rid));
+           (scope->rid.len == 0 || has_rid(find_rid(request), scope->rid)) &&
+           (scope->ids.len == 0 || has_id(request, scope->ids));
 }
 
 bool gv_aborting_is_due(struct gv_request *request)
 {
     struct gv_aborting *aborting = &request->aborting;
     struct gv_abort_log *log = request->proxy->shared->abort_log;
+    keep_request_id(request);
     /* Engines abort only what they compute, and an abort is never sent to a provider. */
     if (!aborting->is_aborted && gv_abort_log_count(log) != aborting->read_count &&
         gv_route_needs_slot(request->route) && request->plan.provider == NULL) {
@@ -116,6 +189,95 @@ bool gv_aborting_is_due(struct gv_request *request)
         aborting->is_aborted = gv_abort_log_find(log, &aborting->read_count, is_in_scope, request);
     }
     return aborting->is_aborted;
+}
+
+/* ---- aborts by id of a request that an engine has ---- */
+
+/* What the log has for one request. */
+struct named {
+    struct gv_request *request;
+    const struct gv_id_form *form;
+    json_t *ids; /* owned: as the engine knows them; NULL: none */
+    char path[GV_PATH_BYTES_MAX];
+};
+
+static void add_id(struct named *named, uint32_t prompt)
+{
+    const char *attempt = named->request->ids.attempt;
+    named->ids = named->ids != NULL ? named->ids : json_array();
+    json_array_append_new(
+        named->ids, named->form->is_numbered
+                        ? json_sprintf("%s%s-%u", named->form->prefix, attempt, (unsigned)prompt)
+                        : json_sprintf("%s%s", named->form->prefix, attempt));
+}
+
+/* It never matches, so that all new entries of the log are read. */
+static bool collect_ids(void *owner, const struct gv_abort_scope *scope)
+{
+    struct named *named = owner;
+    struct gv_request *request = named->request;
+    if (scope->models.len > 0 && !has_model(scope->models, model_of(&request->plan))) {
+        return false;
+    }
+    for (struct gv_slice rest = scope->ids; rest.len > 0;) {
+        uint32_t prompt;
+        if (!is_named(request, take_text(&rest), &prompt)) {
+            continue;
+        }
+        (void)gv_slice_copy_text(scope->path, named->path, sizeof named->path);
+        if (prompt != GV_ID_ALL_PROMPTS) {
+            add_id(named, prompt);
+            continue;
+        }
+        for (uint32_t i = 0; i < (named->form->is_numbered ? prompt_count(request) : 1); i++) {
+            add_id(named, i);
+        }
+        break;
+    }
+    return false;
+}
+
+static bool is_at_engine(const struct gv_request *request, uint32_t i)
+{
+    return i < request->retry.leg_count && request->retry.legs[i].is_active &&
+           request->legs[i].endpoint != NULL && request->legs[i].endpoint->provider == NULL &&
+           request->legs[i].upstream.sent_us > 0;
+}
+
+/* The log is left unread until the request has been sent, or the abort could overtake it. It
+ * also is while the loop has no room for another call. */
+void gv_aborting_pass_on(struct gv_request *request)
+{
+    struct gv_aborting *aborting = &request->aborting;
+    struct gv_abort_log *log = request->proxy->shared->abort_log;
+    if (gv_abort_log_count(log) == aborting->sent_count ||
+        request->proxy->worker_calls.count >= GV_ABORTS_MAX ||
+        !is_at_engine(request, request->retry.answer_leg)) {
+        return;
+    }
+    const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
+    struct named named = {.request = request,
+                          .form = gv_id_form_find(leg->kind, request->client->api)};
+    if (named.form == NULL) {
+        aborting->sent_count = gv_abort_log_count(log);
+        return;
+    }
+    (void)gv_abort_log_find(log, &aborting->sent_count, collect_ids, &named);
+    json_t *body = named.ids != NULL ? json_pack("{s:o}", "request_ids", named.ids) : NULL;
+    char *text = body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
+    if (text != NULL) {
+        aborting->is_passed_on = true;
+        gv_abort_post(request->proxy, leg->endpoint, leg->worker, named.path, gv_slice_text(text));
+    }
+    free(text);
+    json_decref(body);
+}
+
+bool gv_aborting_is_known(const struct gv_request *request, uint32_t i)
+{
+    const struct gv_answer_reader *reader = &request->legs[i].reader;
+    return request->aborting.is_passed_on && reader->verdict.kind == GV_VERDICT_ABORTED &&
+           !reader->is_end_unconfirmed;
 }
 
 /* ---- the end of the request ---- */

@@ -1,16 +1,20 @@
 /* exemption.c - see exemption.h. */
 #include "proxy/place/queue/exemption.h"
 
+#include "grapevine/routing/health/not_now.h"
 #include "grapevine/routing/workers/departed_models.h"
 
 bool gv_exemption_has_paused_engine(const struct gv_proxy_shared *shared,
                                     const struct gv_registry_view *view, const struct gv_plan *plan,
-                                    uint32_t leg)
+                                    uint32_t leg, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (worker->state == GV_WORKER_NOT_READY && worker->pool == plan->legs[leg].pool &&
-            gv_activity_is_paused(shared->activity, worker->engine) &&
+        bool is_paused = worker->state == GV_WORKER_NOT_READY
+                             ? gv_activity_is_paused(shared->activity, worker->engine)
+                             : worker->state == GV_WORKER_READY &&
+                                   gv_not_now_is_away(shared->load, worker->index, now_ms);
+        if (is_paused && worker->pool == plan->legs[leg].pool &&
             (!plan->has_holder || worker->engine == plan->holder) &&
             gv_worker_serves(worker, plan->model)) {
             return true;

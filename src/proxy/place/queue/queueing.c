@@ -305,6 +305,24 @@ bool gv_queueing_can_await_engine(struct gv_request *request)
                gv_exemption_start_wait_ms(proxy->shared, gv_proxy_view(proxy), &request->plan);
 }
 
+static bool may_wait_again(const struct gv_request *request)
+{
+    const struct gv_proxy *proxy = request->proxy;
+    return proxy->shared->queues != NULL && has_input(request) && !proxy->draining &&
+           !request->queueing.has_readmitted &&
+           gv_head_find(&request->client->head, "x-smg-target-worker").len == 0;
+}
+
+bool gv_queueing_can_await_room(const struct gv_request *request)
+{
+    return may_wait_again(request) && request->queueing.is_admitted && !request->plan.has_holder;
+}
+
+bool gv_queueing_can_await_return(const struct gv_request *request)
+{
+    return may_wait_again(request) && gv_exemption_awaits_paused(request->proxy->shared);
+}
+
 /* The reason why the request must not wait, whatever --admission says; GV_QUEUE_EXIT_ROOM if it may
  * wait. */
 static enum gv_queue_exit find_exemption(const struct gv_request *request)
@@ -339,7 +357,8 @@ static void readmit_workers(struct gv_request *request)
  *
  * - --worker-wait-secs in all, if an engine may be started for the model. Also with admission off.
  * - Otherwise --queue-timeout-secs, if the request waits already, to outlast a short outage.
- * - --request-timeout-secs, if an engine is paused: the request could have waited that long there.
+ * - --request-timeout-secs, if an engine will be back: the request could have waited that long
+ * there.
  *
  * A waiting request does not try unhealthy workers (panic.h) meanwhile, since a failure would cost
  * it its place. Only new requests do, and they are parked if that fails.
@@ -353,8 +372,7 @@ static bool should_park(struct gv_request *request)
     uint64_t parked_ms = queueing->state == GV_QUEUEING_PARKED
                              ? gv_request_now_ms(request) - queueing->parked_at_ms
                              : 0;
-    /* RL frameworks pause the engines for each update of weights, and go on sending requests. */
-    bool is_admission_off = gv_exemption_covers_all(proxy->shared) && !config->enable_rl;
+    bool is_admission_off = !gv_exemption_awaits_paused(proxy->shared);
     uint64_t outage_ms = gv_exemption_start_wait_ms(proxy->shared, view, &request->plan);
     if (outage_ms == 0 && is_admission_off) {
         return false;
@@ -375,7 +393,8 @@ static bool should_park(struct gv_request *request)
         lacks_worker = true;
         if (parked_ms >= outage_ms &&
             (is_admission_off || parked_ms >= config->request_timeout_ms ||
-             !gv_exemption_has_paused_engine(proxy->shared, view, &request->plan, i))) {
+             !gv_exemption_has_paused_engine(proxy->shared, view, &request->plan, i,
+                                             query.now_ms))) {
             return false;
         }
     }
@@ -497,12 +516,14 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
         }
     }
     struct gv_hold hold;
+    queueing->is_admitted = queue_status.position != GV_POSITION_EXEMPT;
     problem = gv_legs_choose(request, &queue_status, &hold);
     if (hold.reason != GV_HOLD_NONE) {
         if (hold_in_queue(request, &queue_status, &hold, &problem)) {
             return problem;
         }
         end = GV_QUEUE_EXIT_OFF; /* the request cannot be queued, so it is sent at once */
+        queueing->is_admitted = false;
         problem = gv_legs_choose(request, &exempt, &hold);
     }
     bool has_no_worker = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;

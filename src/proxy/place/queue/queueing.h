@@ -20,7 +20,8 @@
  * the start time of its wait, by which queues are ordered, and any change of the workers wakes it.
  *
  * A retry may wait too, if its worker was lost: no other engine has cached the sessions of that
- * worker, so they need room like new sessions. One thread.
+ * worker, so they need room like new sessions. So may one that an engine has refused for now
+ * (deferral.h). One thread.
  */
 #ifndef GV_PROXY_QUEUEING_H
 #define GV_PROXY_QUEUEING_H
@@ -49,6 +50,7 @@ struct gv_queueing {
     enum gv_queueing_state state;
     bool has_readmitted;   /* the workers that failed this request are no longer excluded */
     bool computes_nothing; /* the request needs no room at a worker, and is not charged */
+    bool is_admitted;      /* admission could have held the last attempt back */
     uint64_t tick_at_ms;   /* the proxy's tick does not wake the waiting request before this time */
     struct gv_queued queued;
     struct gv_queued parked;        /* the entry under gv_queues_parked_key(), while PARKED */
@@ -81,6 +83,10 @@ enum gv_problem gv_queueing_choose(struct gv_request *request);
 
 /** If the request's model had no healthy worker now, would --worker-wait-secs let it wait? */
 bool gv_queueing_can_await_engine(struct gv_request *request);
+
+/** Could the request wait for room at its worker, or for a paused engine to return? */
+bool gv_queueing_can_await_room(const struct gv_request *request);
+bool gv_queueing_can_await_return(const struct gv_request *request);
 
 /** Call this after request->plan was replaced by the plan of another model. A waiting request
  * leaves the old model's queue, but keeps the start time of its wait. gv_queueing_choose() must
