@@ -128,7 +128,9 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
         end_measurements(check);
         gv_breakers_reset(check->probe->shared->breakers, check->index);
         forget_cache(check, worker, at_ms, wall_ms);
-    } else if (is_sleeping && !check->was_sleeping) {
+    } else if (is_sleeping && !check->was_sleeping &&
+               gv_not_now_order(check->probe->shared->load, check->index).halts == 0) {
+        /* After a call through a node, that node knows whether the cache was emptied. */
         forget_cache(check, worker, 0, wall_ms);
     }
     check->was_sleeping = is_sleeping;

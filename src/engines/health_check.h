@@ -21,6 +21,7 @@
  *     engine_info.c   draws conclusions from what the engine says about itself
  *     readiness.c     says whether an engine that answers can serve, and what limits its use
  *     slow_question.c asks what a busy engine answers late, without making the round wait
+ *     orders.c        follows the pauses and updates that operators have ordered through a node
  *     sleep_watch.c   notices between two rounds that an engine has fallen asleep
  *     load_poll.c     asks ready engines for their load
  *     model_refresh.c asks for the models when they may have changed
@@ -46,6 +47,7 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/engines/probe.h"
 #include "grapevine/routing/health/freeze.h"
+#include "grapevine/routing/health/not_now.h"
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/silence.h"
 #include "grapevine/routing/health/speed.h"
@@ -85,6 +87,17 @@ struct gv_slow_question {
 struct gv_sleep_watch {
     struct gv_http_call *call; /* NULL: none in progress */
     uint64_t asked_at_ms;
+    enum gv_sign sign; /* in the last response to the request for its models */
+};
+
+struct gv_order_watch {
+    struct gv_http_call *call; /* NULL: none in progress */
+    struct gv_order order;     /* as of the last tick */
+    uint64_t seen_at_ms, ask_at_ms;
+    uint32_t limit, shown_limit; /* the worker's queue limits, as of the last tick */
+    const char
+        *reason;    /* static: why the order keeps the worker out of service; NULL: it does not */
+    bool was_ready; /* and nothing else does */
 };
 
 /* How the engine is asked for its load. */
@@ -207,6 +220,7 @@ struct gv_health_check {
     uint64_t no_adapters_until_ms;    /* it is not asked to load one before then */
     struct gv_slow_question slow;
     struct gv_sleep_watch sleep_watch;
+    struct gv_order_watch order_watch;
     struct gv_load_poll load_poll;
     struct gv_shared_runners runners;
     struct gv_silence_check silence_check;
@@ -339,6 +353,11 @@ void gv_sleep_watch_ask(struct gv_health_check *check, const struct gv_worker *w
 /** Call on each tick. Asks whether the engine sleeps if its requests get no output or are
  * refused. */
 void gv_sleep_watch_tick(struct gv_health_check *check, const struct gv_worker *worker);
+
+/* ---- orders.c ---- */
+
+/** Call on each tick, before the health check's. */
+void gv_orders_tick(struct gv_health_check *check, const struct gv_worker *worker);
 
 /* ---- health_state.c ---- */
 

@@ -27,6 +27,7 @@ static void free_check(struct gv_health_check *check)
     gv_http_call_cancel(check->runners.call);
     gv_http_call_cancel(check->slow.call);
     gv_http_call_cancel(check->sleep_watch.call);
+    gv_http_call_cancel(check->order_watch.call);
     gv_http_call_cancel(check->load_poll.call);
     gv_http_call_cancel(check->silence_check.call);
     gv_http_call_cancel(check->outlier_check.canary);
@@ -85,6 +86,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
         (void)ignored; /* the next tick tries again */
     }
     gv_health_check_follow_registration(check, worker);
+    gv_orders_tick(check, worker);
     gv_health_check_follow_veto(check, worker);
     gv_engine_info_follow_watermark(check);
     gv_rank_routing_tick(check);
