@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { describe, test } from 'node:test';
-import { startCluster, startEngine } from './cluster.js';
+import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startNode } from './cluster.js';
 import { STREAM_PATHS, chat, send } from './requests.js';
 import { answerProbe, listen, sendJson } from './servers.js';
 import { until, untilAll } from './until.js';
-import { OPERATOR_KEY, awaitWorkers, bearer, read, statsOf, sumOf, workersOf } from './views.js';
+import { OPERATOR_KEY, awaitMembers, awaitWorkers, bearer, read, statsOf, sumOf, workersOf } from './views.js';
 
 const ENGINE_KEY = 'key-of-the-engines';
 const KEYS = ['--control-plane-api-keys', `1:ann:admin:${OPERATOR_KEY}`, '--worker-admin-api-key', ENGINE_KEY];
@@ -211,6 +211,23 @@ describe('calls to engines', { timeout: 300_000 }, () => {
     await until('one waits', async () => await waiting(nodes) === 1, 20);
     await call(nodes[0], '/resume', {});
     assert.deepEqual((await Promise.all([named, other])).map(isAborted), [true, false]);
+  });
+
+  test('a node of 0.7.0 does not take an abort by id for one of all requests', needsReleases('0.7.0'), async (t) => {
+    const engine = await startEngine(t, ...VLLM);
+    const [node] = await start(t, 1, [engine]);
+    const old = await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', node), ...KEYS);
+    old.key = OPERATOR_KEY;
+    await Promise.all([awaitMembers([node, old]), awaitWorkers(old, 1)]);
+    await call(node, '/pause', {});
+    await awaitReason([old], /paused/);
+    const other = rollOut(old, CHAT, { request_id: 'step-2' });
+    await until('it waits', async () => await waiting([old]) === 1);
+    const response = await send(node, '/abort_requests', { request_ids: ['chatcmpl-step-1'] }, { headers: bearer(OPERATOR_KEY) });
+    assert.equal(response.status, 206);
+    assert.match(JSON.stringify((await response.json()).failed_nodes), /old.*400/);
+    await call(node, '/resume', {});
+    assert.match(await other, /"finish_reason":"(length|stop)"/);
   });
 
   const calls = [
