@@ -80,6 +80,21 @@ describe('an engine that is full', { timeout: 300_000 }, () => {
     });
   }
 
+  for (const full of ['prefill', 'decode']) {
+    test(`as the ${full} worker of a pair makes a burst wait`, async (t) => {
+      const engines = Object.fromEntries(await Promise.all(['prefill', 'decode'].map(async (role) => [role,
+        await startEngine(t, '--kind', 'vllm', '--role', role, ...(role === full ? ['--max-running', '2', '--max-queued', '2'] : []))])));
+      const node = await startNode(t, ...KEYS, '--worker-freeze-timeout-secs', '0', '--prefill', engines.prefill.url,
+        '--decode', engines.decode.url);
+      await awaitWorkers(Object.assign(node, { key: OPERATOR_KEY }), 2);
+      await setSpeed([engines[full]], 0);
+      const sent = burst([node], 16);
+      await awaitWaiting([node], sent, 12);
+      await setSpeed([engines[full]], 100);
+      await expectWhole([node], sent);
+    });
+  }
+
   test('other nodes adopt the limit that one has found', async (t) => {
     const engine = await startEngine(t, ...VLLM, '--max-running', `${LIMIT - 1}`, '--max-queued', '1');
     const nodes = await start(t, 2, [engine], '--worker-freeze-timeout-secs', '0');
