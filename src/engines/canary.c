@@ -32,41 +32,52 @@ char *gv_canary_write_body(const struct gv_fixed_sample *sample, const struct gv
     return text;
 }
 
-/* Send the first canary from `row` on that suits the worker. Returns whether one was sent. */
-static bool send_from(struct gv_outlier_check *own, const struct gv_worker *worker,
-                      const struct gv_engine_canary *row)
+bool gv_canary_start(struct gv_health_check *check, const struct gv_worker *worker,
+                     const struct gv_canary_call *canary, struct gv_http_call **call)
 {
-    struct gv_health_check *check = own->check;
-    int rank = (int)own->canary_rank;
-    while (row->is_for_rank && !(rank >= 0 && check->info.generates_text)) {
-        row += 1;
-    }
-    if (row->sample == NULL) {
-        return false;
-    }
+    int rank = (int)canary->rank;
     char id_header[] = "X-Request-Id=grapevine-canary";
     char rank_header[48];
     (void)snprintf(rank_header, sizeof rank_header, "X-Data-Parallel-Rank=%d", rank);
     char *items[] = {id_header, rank_header};
     struct gv_config_list headers = {items, rank >= 0 ? 2 : 1};
-    struct gv_http_call_request request =
-        gv_health_check_get(check, worker, row->sample->path,
-                            check->probe->shared->config->worker_freeze_ms, on_answer);
+    struct gv_http_call_request request = gv_health_check_get(check, worker, canary->sample->path,
+                                                              canary->timeout_ms, canary->on_done);
     request.headers = &headers;
-    request.owner = own;
+    request.owner = canary->owner;
     char *body =
-        row->sample->body != NULL
-            ? gv_canary_write_body(row->sample, worker, rank >= 0 ? json_integer(rank) : NULL)
+        canary->sample->body != NULL
+            ? gv_canary_write_body(canary->sample, worker, rank >= 0 ? json_integer(rank) : NULL)
             : NULL;
     if (body != NULL) {
         request.method = "POST";
         request.json = gv_slice_text(body);
     }
-    own->canary_row = row;
     enum gv_err err =
-        gv_http_call_start(&check->probe->slow_calls, check->endpoint, &request, &own->canary);
+        gv_http_call_start(&check->probe->slow_calls, check->endpoint, &request, call);
     free(body);
     return err == GV_OK;
+}
+
+/* Send the first canary from `row` on that suits the worker. Returns whether one was sent. */
+static bool send_from(struct gv_outlier_check *own, const struct gv_worker *worker,
+                      const struct gv_engine_canary *row)
+{
+    struct gv_health_check *check = own->check;
+    while (row->is_for_rank && !(own->canary_rank >= 0 && check->info.generates_text)) {
+        row += 1;
+    }
+    if (row->sample == NULL) {
+        return false;
+    }
+    const struct gv_canary_call canary = {.sample = row->sample,
+                                          .rank = own->canary_rank,
+                                          .timeout_ms =
+                                              check->probe->shared->config->worker_freeze_ms,
+                                          .on_done = on_answer,
+                                          .owner = own};
+    own->canary_row = row;
+    return gv_canary_start(check, worker, &canary, &own->canary);
 }
 
 /* Does the engine lack the canary's API? Older versions of vLLM say so with 400, but from a rank of

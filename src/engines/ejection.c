@@ -106,7 +106,8 @@ struct gv_outlier gv_ejection_judge(struct gv_health_check *check, const struct 
         check->stall.since_ms = freeze->since_ms;
     }
     outlier.is_frozen = freeze->is_frozen;
-    outlier.is_ejected = freeze->is_frozen && has_substitute(check, worker, outlier.is_ejected);
+    outlier.is_ejected =
+        outlier.is_lost || (freeze->is_frozen && has_substitute(check, worker, outlier.is_ejected));
     outlier.is_last_resort = worker->state == GV_WORKER_READY
                                  ? freeze->is_frozen
                                  : outlier.is_last_resort && !is_down(check, worker);

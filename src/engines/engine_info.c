@@ -158,12 +158,9 @@ static void add_default_model(struct gv_health_check *check, const struct gv_wor
     }
 }
 
-/* An engine reports the sum over its ranks; each rank has an equal share. */
 static uint64_t capacity_of(const struct gv_health_check *check)
 {
-    const struct gv_engine_info *info = &check->info;
-    bool is_rank = check->endpoint->uri.dp_rank >= 0 && info->dp_size > 1;
-    return is_rank ? info->capacity_tokens / info->dp_size : info->capacity_tokens;
+    return gv_engine_ranks_capacity(&check->info, check->endpoint->uri.dp_rank);
 }
 
 /* Requests for models beyond the limits get 404, and nothing else would say why. */
@@ -363,7 +360,7 @@ static void update_context(struct gv_health_check *check)
 static void state_batch_limit(const struct gv_health_check *check, const struct gv_worker *target)
 {
     const struct gv_probe_shared *shared = check->probe->shared;
-    uint32_t ranks = check->info.dp_size > 1 ? check->info.dp_size : 1;
+    uint32_t ranks = check->ranks.offered.count > 1 ? check->ranks.offered.count : 1;
     uint32_t workers = gv_worker_url_rank(target->url) >= 0 ? ranks : 1;
     gv_batch_limit_set_prior(shared->load, target->index, GV_SOURCE_ENGINE,
                              check->info.batch_limit * (ranks / workers));
@@ -372,22 +369,6 @@ static void state_batch_limit(const struct gv_health_check *check, const struct 
 }
 
 /* ---- ranks ---- */
-
-/* With --dp-aware, a worker whose engine has ranks is replaced by one worker for each. Returns
- * whether this is such a worker; the owner of the probe then replaces it. */
-static bool is_replaced_by_ranks(struct gv_health_check *check, const struct gv_worker *worker)
-{
-    const struct gv_probe *probe = check->probe;
-    if (!probe->shared->config->dp_aware || check->endpoint->uri.dp_rank >= 0 ||
-        check->info.dp_size < 2 || probe->events->on_ranks == NULL) {
-        return false;
-    }
-    /* Event: With --dp-aware, an engine has several data-parallel ranks. Each becomes a worker. */
-    gv_log(GV_LOG_INFO, "worker.ranks", GV_STR("worker", check->url),
-           GV_UINT("count", check->info.dp_size));
-    probe->events->on_ranks(probe->owner, worker, check->info.dp_size);
-    return true;
-}
 
 /* Does the engine contradict the registration? Then `reason` says how. */
 static bool is_contradicted(const struct gv_health_check *check, const struct gv_worker *worker,
@@ -400,7 +381,7 @@ static bool is_contradicted(const struct gv_health_check *check, const struct gv
                  gv_pool_name(worker->pool), gv_pool_name(info->role));
         return true;
     }
-    if (rank >= 0 && info->dp_size > 0 && (uint32_t)rank >= info->dp_size) {
+    if (rank >= 0 && !gv_engine_ranks_may_have(info, (uint32_t)rank)) {
         snprintf(reason, 160, "registered as rank %d, but its engine has %u", (int)rank,
                  (unsigned)info->dp_size);
         return true;
@@ -428,6 +409,7 @@ static void update_registry(struct gv_health_check *check, const struct gv_worke
 {
     gv_adapter_loading_note_engine(check, worker);
     check_restart(check, worker);
+    gv_rank_routing_read_info(check); /* a restart ends what the engine has stated */
     report_ignored_models(check);
     describe_target(check, worker);
     if (!check->is_described) {
@@ -457,12 +439,13 @@ void gv_engine_info_apply(struct gv_health_check *check)
         return;
     }
     gv_health_check_follow_registration(check, worker);
+    gv_rank_routing_read_info(check);
     check->is_contradicted = is_contradicted(check, worker, reason);
     if (check->is_contradicted) {
         gv_health_check_refuse(check, reason);
         return;
     }
-    if (is_replaced_by_ranks(check, worker)) {
+    if (gv_rank_routing_split(check, worker)) {
         gv_health_check_retry(check);
         return;
     }
@@ -489,11 +472,12 @@ void gv_engine_info_apply_late(struct gv_health_check *check, const struct gv_he
         return;
     }
     gv_health_check_follow_registration(check, worker);
+    gv_rank_routing_read_info(check);
     check->is_contradicted = is_contradicted(check, worker, reason);
     if (check->is_contradicted) {
         gv_http_call_cancel(check->call); /* the refusal ends any round in progress */
         gv_health_check_refuse(check, reason);
-    } else if (!is_replaced_by_ranks(check, worker)) {
+    } else if (!gv_rank_routing_split(check, worker)) {
         update_registry(check, worker);
     }
 }

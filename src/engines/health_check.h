@@ -33,7 +33,8 @@
  *     ejection.c      takes stalled workers out of service, and reports their recovery
  *     canary.c        asks an engine that shows no progress for one token
  *     views.c         finds a check's worker, and keeps it valid while the registry changes
- *     rank_routing.c  gives a worker the data-parallel ranks of its engine
+ *     rank_routing.c  gives a worker the data-parallel ranks of its engine, or splits it by them
+ *     rank_probe.c    finds ranks that an engine has lost or retired, and their return
  *     ranks.c         where ranks are workers of their own, lets one ask for all of them
  *
  * Thread: everything runs on the service loop.
@@ -45,6 +46,7 @@
 #include "grapevine/base/buf.h"
 #include "grapevine/base/list.h"
 #include "grapevine/engines/engine.h"
+#include "grapevine/engines/engine_ranks.h"
 #include "grapevine/engines/probe.h"
 #include "grapevine/routing/health/freeze.h"
 #include "grapevine/routing/health/not_now.h"
@@ -111,7 +113,8 @@ struct gv_load_poll {
     uint32_t question;              /* the one in use, or the last one understood */
     uint32_t attempt_count;         /* questions asked without success in this round */
     uint32_t in_flight;             /* requests of the cluster at the worker when it was asked */
-    uint32_t in_flight_by_rank[GV_ENGINE_RANKS_MAX];
+    uint32_t in_flight_by_rank[GV_ENGINE_RANKS_MAX]; /* by their places among the polled ranks */
+    uint32_t rank_count;                             /* in the last report; 0: there was none */
 };
 
 /* Which names of the engine are one loaded model. */
@@ -135,7 +138,16 @@ struct gv_silence_check {
     struct gv_silence silence;
 };
 
-/* Whether the worker is frozen or slow, or one of its `ranks` is frozen. */
+/* Whether a data-parallel rank serves. */
+struct gv_rank_probe {
+    struct gv_health_check *check; /* borrowed */
+    struct gv_http_call *call;     /* NULL: none in progress */
+    uint32_t rank, index;          /* of the rank that was asked last */
+    uint32_t ticket;               /* the last one before that; see outlier.h */
+    uint64_t due_at_ms;            /* of the next probe, if it is lost */
+};
+
+/* Whether the worker is frozen or slow, or one of its `ranks` is frozen or lost. */
 struct gv_outlier_check {
     struct gv_health_check *check;             /* borrowed */
     int32_t canary_rank;                       /* of the one in progress; -1: it names none */
@@ -146,6 +158,7 @@ struct gv_outlier_check {
     struct gv_freeze freeze;
     struct gv_speed speed;
     uint64_t judged_at_ms; /* when `speed` was last compared */
+    struct gv_rank_probe probe;
 };
 
 /* The present or the last time for which the worker was frozen or silent. */
@@ -156,8 +169,13 @@ struct gv_stall_record {
 
 /* Whether the node can choose among the data-parallel ranks of the engine. */
 struct gv_rank_check {
-    uint32_t offered_count; /* the engine's ranks, as of the last health check */
-    uint32_t failed_count;  /* the registry has had no room for so many; 0: it had */
+    struct gv_rank_numbers reported; /* `first_rank` and `dp_size` of the last health check */
+    struct gv_rank_numbers offered;  /* from gv_engine_ranks_of(), likewise */
+    struct gv_rank_numbers split;    /* the ranks that were last made workers */
+    bool is_news;                    /* a change has not been published yet */
+    bool is_beyond_due;              /* once for each health check */
+    struct gv_rank_probe beyond;     /* of a rank that is reported, but was refused */
+    uint32_t failed_count;           /* the registry has had no room for so many; 0: it had */
     uint32_t ignored_apis;
     struct gv_http_call *call;              /* NULL: no test is in progress */
     const struct gv_engine_rank_test *test; /* the one in progress */
@@ -481,6 +499,18 @@ void gv_outlier_check_tick(struct gv_health_check *check);
  * or has just failed. The worker's kind must have one. */
 void gv_canary_send(struct gv_outlier_check *own, const struct gv_worker *target);
 
+struct gv_canary_call {
+    const struct gv_fixed_sample *sample;
+    int32_t rank; /* -1: it names none */
+    uint64_t timeout_ms;
+    gv_http_call_fn on_done;
+    void *owner;
+};
+
+/** Send a request that engines can recognize as a node's own. Returns whether it was sent. */
+bool gv_canary_start(struct gv_health_check *check, const struct gv_worker *worker,
+                     const struct gv_canary_call *canary, struct gv_http_call **call);
+
 /** The body of `sample` for the worker, with `rank`, which is moved and may be NULL. The caller
  * frees it with free(). NULL: out of memory. */
 char *gv_canary_write_body(const struct gv_fixed_sample *sample, const struct gv_worker *worker,
@@ -499,8 +529,25 @@ bool gv_ejection_shares_model(const struct gv_worker *worker, const struct gv_wo
 
 /* ---- rank_routing.c ---- */
 
-/** check->info is complete: take the number of ranks from it, and update the registry. */
+/** check->info is complete: take the ranks from it. */
+void gv_rank_routing_read_info(struct gv_health_check *check);
+
+/** Give the worker those ranks in the registry, if the node may choose among them. */
 void gv_rank_routing_apply(struct gv_health_check *check);
+
+/** With --dp-aware, have a worker made of each of those ranks. Returns whether the check's own
+ * worker is replaced by them. */
+bool gv_rank_routing_split(struct gv_health_check *check, const struct gv_worker *worker);
+
+/** The engine has refused a rank with `text`, which may state the ranks that it has. */
+void gv_rank_routing_read_refusal(struct gv_health_check *check, struct gv_slice text);
+
+/** Forget the prefixes of the rank with this index. If it returns, it does so with an empty cache.
+ */
+void gv_rank_routing_forget(struct gv_health_check *check, uint32_t index);
+
+/** What the engine has last stated holds no longer. */
+void gv_rank_routing_drop_statement(struct gv_health_check *check);
 
 /** Call on each tick. Follows the options and the cluster, and tests the engine when that is due.
  */
@@ -511,6 +558,16 @@ void gv_rank_routing_note_restart(struct gv_health_check *check);
 
 /** Cancel all calls, and free the memory. */
 void gv_rank_routing_end(struct gv_health_check *check);
+
+/* ---- rank_probe.c ---- */
+
+/** Call on each tick for `target`, which is the check's worker or one of its ranks. */
+void gv_rank_probe_tick(struct gv_rank_probe *own, struct gv_health_check *check,
+                        const struct gv_worker *target);
+
+/** Call on each tick. If the engine has stated fewer ranks than it reports, this finds out whether
+ * it has more again. */
+void gv_rank_probe_beyond(struct gv_health_check *check);
 
 /* ---- ranks.c ---- */
 

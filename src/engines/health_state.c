@@ -26,7 +26,11 @@ static const char *find_veto(const struct gv_health_check *check, const struct g
     if (check->order_watch.reason != NULL) {
         return check->order_watch.reason;
     }
-    return gv_outlier_get(check->probe->shared->load, worker->index).is_ejected
+    struct gv_outlier outlier = gv_outlier_get(check->probe->shared->load, worker->index);
+    if (outlier.is_lost) {
+        return "lost: its engine refuses requests for this data-parallel rank";
+    }
+    return outlier.is_ejected
                ? "frozen: its engine passes probes, but computes nothing; it may be compiling a "
                  "kernel"
                : NULL;

@@ -93,7 +93,11 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
 {
     struct gv_engine_load sum = {.rank = 0};
     uint32_t usage_count = 0;
+    struct gv_engine_ranks own = gv_engine_ranks_of(&check->info);
     for (uint32_t i = 0; i < rank_count; i++) {
+        if (own.is_exact && !gv_rank_numbers_have(own.numbers, loads[i].rank - own.report_offset)) {
+            continue;
+        }
         sum.running += loads[i].running;
         sum.waiting += loads[i].waiting;
         sum.deferred += loads[i].deferred;
@@ -133,12 +137,14 @@ static struct gv_rank_range polled_ranks(struct gv_health_check *check)
 static void report_ranks(struct gv_health_check *check, struct gv_rank_range ranks,
                          const struct gv_engine_load *loads, uint32_t rank_count)
 {
+    uint32_t offset = gv_engine_ranks_of(&check->info).report_offset;
     for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
         uint32_t rank = (uint32_t)gv_worker_url_rank(at->url);
+        ptrdiff_t place = at - ranks.own;
         for (uint32_t i = 0; i < rank_count; i++) {
-            if (loads[i].rank == (uint64_t)check->info.first_rank + rank) {
+            if (loads[i].rank == (uint64_t)offset + rank) {
                 uint32_t before =
-                    rank < GV_ENGINE_RANKS_MAX ? check->load_poll.in_flight_by_rank[rank] : 0;
+                    place < GV_ENGINE_RANKS_MAX ? check->load_poll.in_flight_by_rank[place] : 0;
                 report(check, at->index, before, &loads[i]);
             }
         }
@@ -156,7 +162,7 @@ static void on_residency(void *owner, const struct gv_http_call_response *respon
         engine->read_residency == NULL || !engine->read_residency(response->body, &result)) {
         return;
     }
-    result.loaded.count = check->info.dp_size > 1 ? 0 : result.loaded.count;
+    result.loaded.count = check->ranks.offered.count > 1 ? 0 : result.loaded.count;
     const struct gv_worker *end = check->probe->view->workers + check->probe->view->count;
     for (const struct gv_worker *at = worker; at < end && at->engine == worker->engine; at++) {
         GV_EACH_WITH_RANKS(at, each)
@@ -217,8 +223,14 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     }
     count("good");
     on_residency(check, response);
-    if (loads[0].seems_asleep) {
+    bool has_other_ranks =
+        check->load_poll.rank_count > 0 && check->load_poll.rank_count != rank_count;
+    check->load_poll.rank_count = rank_count;
+    if (loads[0].seems_asleep || has_other_ranks) {
         gv_load_suspect(check->probe->shared->load, check->index);
+    }
+    if (rank_count == 1 && check->info.takes_reported_ranks) {
+        loads[0].rank = check->info.first_rank; /* each port of SGLang may call its own rank 0 */
     }
     struct gv_rank_range ranks = polled_ranks(check);
     if (check->endpoint->uri.dp_rank < 0) {
@@ -234,11 +246,9 @@ static void note_in_flight(struct gv_health_check *check)
     memset(poll->in_flight_by_rank, 0, sizeof poll->in_flight_by_rank);
     poll->in_flight = in_flight(check, check->index);
     struct gv_rank_range ranks = polled_ranks(check);
-    for (const struct gv_worker *at = ranks.own; at != ranks.end; at++) {
-        uint32_t rank = (uint32_t)gv_worker_url_rank(at->url);
-        if (rank < GV_ENGINE_RANKS_MAX) {
-            poll->in_flight_by_rank[rank] = in_flight(check, at->index);
-        }
+    for (const struct gv_worker *at = ranks.own;
+         at != ranks.end && at - ranks.own < GV_ENGINE_RANKS_MAX; at++) {
+        poll->in_flight_by_rank[at - ranks.own] = in_flight(check, at->index);
     }
 }
 

@@ -118,13 +118,15 @@ static void watch_rank(struct gv_outlier_check *own, const struct gv_worker *ran
     watch_progress(own, rank, &report, now_ms);
     const struct gv_freeze *engine = &own->check->outlier_check.freeze;
     struct gv_outlier before = gv_outlier_get(load, rank->index);
-    if (engine->is_frozen && !before.is_ejected) {
+    if (engine->is_frozen && !before.is_frozen) {
         own->freeze = (struct gv_freeze){.since_ms = 0}; /* it may be the last to show progress */
     }
-    bool is_out = own->freeze.is_frozen && (before.is_ejected || !engine->is_suspect);
-    if (is_out != before.is_ejected) {
+    bool is_out = own->freeze.is_frozen && (before.is_frozen || !engine->is_suspect);
+    if (is_out != before.is_frozen) {
         gv_outlier_set(load, rank->index,
-                       (struct gv_outlier){.is_frozen = is_out, .is_ejected = is_out});
+                       (struct gv_outlier){.is_frozen = is_out,
+                                           .is_lost = before.is_lost,
+                                           .is_ejected = is_out || before.is_lost});
         /* Event: One data-parallel rank of an engine computes nothing, and the others get its
          * requests, or (`on` is false) that has ended. */
         gv_log(is_out ? GV_LOG_WARN : GV_LOG_INFO, "worker.rank_frozen",
@@ -229,7 +231,10 @@ void gv_outlier_check_tick(struct gv_health_check *check)
     watch_progress(&check->outlier_check, worker, &report, now_ms);
     for (uint32_t i = 0; i < worker->rank_count && i < check->ranks.outlier_count; i++) {
         watch_rank(&check->ranks.outliers[i], &worker->ranks[i], now_ms);
+        gv_rank_probe_tick(&check->ranks.outliers[i].probe, check, &worker->ranks[i]);
     }
+    gv_rank_probe_tick(&check->outlier_check.probe, check, worker);
+    gv_rank_probe_beyond(check);
     watch_speed(check, worker, &report, now_ms);
     struct gv_outlier before = gv_outlier_get(load, worker->index);
     struct gv_outlier after = gv_ejection_judge(check, worker);

@@ -95,14 +95,15 @@ const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
 /* If the engine exceeds a limit of the router, describe that in `reason` and return true. */
 static bool describe_excess(const struct gv_health_check *check, char reason[160])
 {
+    bool has_more_ranks = gv_engine_ranks_of(&check->info).numbers.count > GV_ENGINE_RANKS_MAX;
     if (check->too_long_path != NULL) {
         snprintf(reason, 160, "its response to %s is above %u MiB and is not read",
                  check->too_long_path, GV_HEALTH_CHECK_BODY_BYTES >> 20);
-    } else if (check->info.has_more_ranks) {
-        snprintf(reason, 160, "its engine has more than %d ranks; the others are not known",
+    } else if (has_more_ranks) {
+        snprintf(reason, 160, "its engine has more than %d ranks, and chooses among them itself",
                  GV_ENGINE_RANKS_MAX);
     }
-    return check->too_long_path != NULL || check->info.has_more_ranks;
+    return check->too_long_path != NULL || has_more_ranks;
 }
 
 void gv_readiness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,

@@ -128,28 +128,10 @@ static void on_opinion(void *owner, const struct gv_worker *worker)
     gv_mesh_set_health(node->mesh, worker->url, worker->state, worker->reason);
 }
 
-/* Replace a worker by one worker per rank of its engine. Every node may do this; the records are
- * the same. */
-static void on_ranks(void *owner, const struct gv_worker *worker, uint32_t count)
+static bool on_ranks(void *owner, const struct gv_worker *worker, struct gv_rank_numbers ranks)
 {
     struct gv_node *node = owner;
-    struct gv_worker rank = *worker;
-    struct gv_uri uri;
-    enum gv_err err = gv_uri_parse(gv_slice_text(worker->url), &uri);
-    for (uint32_t i = 0; i < count && err == GV_OK; i++) {
-        uri.dp_rank = (int32_t)i;
-        err = gv_uri_format(&uri, rank.url);
-        if (err == GV_OK) {
-            err = gv_mesh_put_worker(node->mesh, &rank);
-        }
-    }
-    if (err == GV_OK) {
-        err = gv_mesh_delete_worker(node->mesh, worker->url);
-    }
-    if (err != GV_OK) {
-        /* Event: A worker could not be replaced by one for each of its data-parallel ranks. */
-        gv_log(GV_LOG_WARN, "worker.unranked", GV_STR("worker", worker->url), GV_ERR(err));
-    }
+    return gv_mesh_split_worker(node->mesh, worker->url, ranks) == GV_OK;
 }
 
 static enum gv_rank_routing get_rank_routing(void *owner, const struct gv_worker *worker)

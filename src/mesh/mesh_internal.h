@@ -24,6 +24,8 @@
  *       node_hosts.c       the hosts that the nodes run on
  *       listers.c          which nodes list a worker, for other threads
  *       worker_records.c   workers of all nodes, to the registry
+ *       engine_digests.c   changes of engines, which the other nodes then check
+ *       rank_workers.c     the workers that --dp-aware makes of ranks
  *       worker_actions.c   what operators ask of workers
  *       worker_overrides.c workers that an operator has drained or removed
  *       remote_state.c     loads and health of workers, as other nodes report them
@@ -322,6 +324,8 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker)
 void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker *worker,
                                     uint32_t description);
 void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_deletion deletion);
+/** Write the record of the worker at `from` for `url` too. false: that has failed. */
+bool gv_worker_records_copy(struct gv_mesh *mesh, const char *from, const char *url, bool is_split);
 /** Move the record and the key of a worker to another URL. */
 void gv_worker_records_rename(struct gv_mesh *mesh, const char *former, const char *url);
 /** This node lists the worker anew, or with `former` no more: update its source and key. */
@@ -418,13 +422,16 @@ struct gv_remote_state {
 
 GV_MUST_USE enum gv_err gv_remote_state_open(struct gv_mesh *mesh);
 void gv_remote_state_free(struct gv_mesh *mesh);
-void gv_remote_state_publish_digest(struct gv_mesh *mesh, const char *url);
 /** Update gv_mesh_turns() from the view. */
 void gv_remote_state_count_turns(struct gv_mesh *mesh);
 /** The worker was removed: forget all opinions of it. */
 void gv_remote_state_remove_worker(struct gv_mesh *mesh, struct gv_slice url);
 /** Forget the loads that other nodes report of these workers; `is_gone` has `end` elements. */
 void gv_remote_state_remove_indexes(struct gv_mesh *mesh, const bool *is_gone, uint32_t end);
+
+/* ---- sync/engine_digests.c ---- */
+
+void gv_engine_digests_publish(struct gv_mesh *mesh, const char *url);
 
 /* ---- sync/capacity.c ---------------------------------------------------------------------------
  */

@@ -53,6 +53,57 @@ static inline int status_of(int fd)
     return reply.whole ? reply.status : -1;
 }
 
+/* Has the request got a whole response with the mock's text in it? No response may look whole
+ * without any. */
+static inline bool is_served(int fd)
+{
+    struct gv_reply reply = gv_talk_finish(fd);
+    bool is_whole = reply.whole && reply.status == 200;
+    bool has_text = strstr(reply.body, " vine") != NULL;
+    if (is_whole && !has_text && strstr(reply.body, "\"error\":{") == NULL) {
+        (void)fprintf(stderr, "an empty response looks whole: %s\n", reply.body);
+        CU_FAIL("an empty response looks whole");
+    }
+    gv_reply_deinit(&reply);
+    return is_whole && has_text;
+}
+
+/* The requests that the engine has run at the rank in `place` since its last reset. */
+static inline long requests_at(const struct gv_world_worker *engine, int place)
+{
+    struct gv_reply reply = gv_talk_ask(engine->port, "GET", "/_mock/stats", NULL, NULL);
+    char *at = strstr(reply.body, "\"rank_requests\":[");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(at);
+    at = strchr(at, '[');
+    long count = 0;
+    for (int i = 0; i <= place; i++) {
+        count = strtol(at + 1, &at, 10);
+    }
+    gv_reply_deinit(&reply);
+    return count;
+}
+
+/* Begin `count` sessions at once, over all APIs of the engine's `kind` and all nodes, streamed and
+ * not. Returns how many were served. */
+static inline int send_burst(const char *kind, int count)
+{
+    static int session = 1000;
+    int fds[64];
+    int api_count = strcmp(kind, "sglang") == 0 ? API_COUNT : API_GENERATE;
+    int served = 0;
+    GV_ASSERT_THAT_FATAL(count, <=, 64);
+    for (int i = 0; i < count; i++) {
+        struct turn turn = {.api = (enum api)(i % api_count),
+                            .session = session++,
+                            .is_stream = i / api_count % 2 == 0};
+        fds[i] = post(&world.nodes[(size_t)i % world.node_count], turn);
+    }
+    for (int i = 0; i < count; i++) {
+        served += is_served(fds[i]);
+    }
+    return served;
+}
+
 /* The rank that the last request to `engine` has named in its head; -1: none. */
 static inline int last_rank(const struct gv_world_worker *engine)
 {

@@ -11,7 +11,7 @@
 /* The metrics of `rank_count` ranks in exactly `bytes`. As in vLLM, their sizes come last. */
 static char *make_metrics(int rank_count, size_t bytes)
 {
-    char end[8192];
+    char end[65536];
     size_t len = 0;
     for (int rank = 0; rank < rank_count; rank++) {
         len += (size_t)snprintf(
@@ -26,18 +26,21 @@ static char *make_metrics(int rank_count, size_t bytes)
 
 static void metrics_are_read_up_to_the_limits_and_more_is_reported(void)
 {
-    char *metrics[] = {make_metrics(64, GV_HTTP_CALL_BODY_MAX),
-                       make_metrics(1, GV_HTTP_CALL_BODY_MAX + 1), make_metrics(65, 9000)};
+    char *metrics[] = {make_metrics(512, GV_HTTP_CALL_BODY_MAX),
+                       make_metrics(1, GV_HTTP_CALL_BODY_MAX + 1), make_metrics(513, 90000)};
     for (int i = 0; i < 3; i++) {
         gv_engine_serve(add_engine(MODELS("a", "vllm")), "GET /metrics", 200, metrics[i]);
     }
     struct gv_world_node *node =
         ROUTER(SELDOM, "--health-check-timeout-secs", "60", "--load-monitor-interval", "0");
     GV_AWAIT(all_are_ready(node));
-    CU_ASSERT_TRUE(shows(node, &gv_fakes[0], "\"capacity_tokens\":64000,"));
+    CU_ASSERT_TRUE(shows(node, &gv_fakes[0], "\"capacity_tokens\":512000,"));
     CU_ASSERT_TRUE(shows(node, &gv_fakes[0], "\"reason\":\"\""));
     CU_ASSERT_TRUE(shows(node, &gv_fakes[1], "/metrics is above 16 MiB"));
-    CU_ASSERT_TRUE(shows(node, &gv_fakes[2], "more than 64 ranks"));
+    CU_ASSERT_TRUE(shows(node, &gv_fakes[2], "more than 512 ranks"));
+    CU_ASSERT_TRUE(shows(node, &gv_fakes[2], "\"capacity_tokens\":513000,"));
+    GV_AWAIT(gv_process_has_said(&node->process, "routing=limit ranks=513"));
+    GV_AWAIT(gv_process_has_said(&node->process, "routing=on ranks=512"));
     GV_AWAIT(gv_process_has_said(&node->process, "worker.beyond_limit"));
     gv_world_end(&world);
     for (int i = 0; i < 3; i++) {

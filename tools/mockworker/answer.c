@@ -92,6 +92,9 @@ static const char *finish_reason(const struct job *job)
 
 const char *answer_abort_message(const struct job *job)
 {
+    if (job->is_at_lost_rank) {
+        return job->error;
+    }
     return job->work.request.output_tokens == 0 ? "Abort in waiting queue" : "Aborted";
 }
 

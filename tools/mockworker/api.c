@@ -85,9 +85,9 @@ static void reply_event_sources(struct conn *conn)
 {
     json_t *json = json_object();
     const struct mock_options *options = &conn->worker->mock->options;
-    for (uint32_t i = 0; i < options->dp_size && options->has_kv_events; i++) {
+    for (uint32_t i = 0; i < ranks_live(conn->worker).count && options->has_kv_events; i++) {
         char rank[16];
-        (void)snprintf(rank, sizeof rank, "%u", (unsigned)i);
+        (void)snprintf(rank, sizeof rank, "%u", ranks_number(conn->worker, i));
         json_t *config = events_config(conn->worker->kv_events[i]);
         json_object_set_new(json, rank, json_loads(json_string_value(config), 0, NULL));
         json_decref(config);
@@ -103,8 +103,8 @@ static void reply_server_info(struct conn *conn)
         json_pack("{s:s,s:s,s:s,s:s,s:i,s:i,s:i,s:s,s:s,s:i,s:I,s:I,s:b,s:s,s:I,s:i}", "model_path",
                   options->models[0], "tokenizer_path", options->models[0], "served_model_name",
                   options->models[0], "host", options->host, "port", (int)worker->port, "tp_size",
-                  1, "dp_size", (int)options->dp_size, "load_balance_method", "round_robin",
-                  "disaggregation_mode", mock_role_name(options->role), "page_size",
+                  1, "dp_size", (int)ranks_live(worker).launched, "load_balance_method",
+                  "round_robin", "disaggregation_mode", mock_role_name(options->role), "page_size",
                   (int)options->engine.block_tokens, "max_total_num_tokens",
                   (json_int_t)reported_tokens(options), "context_length", context_of(options),
                   "is_embedding", 0, "version", "mock-" GV_VERSION, "max_running_requests",
@@ -137,10 +137,14 @@ static void reply_server_info(struct conn *conn)
         json_object_set_new(json, "hicache_write_policy",
                             json_string(policies[options->write_policy]));
     }
-    json_object_set_new(
-        json, "internal_states",
-        json_pack("[{s:I,s:I}]", "max_total_num_tokens", (json_int_t)reported_tokens(options),
-                  "effective_max_running_requests_per_dp", (json_int_t)options->max_running));
+    json_t *states = json_array();
+    for (uint32_t i = 0; i < ranks_live(worker).count; i++) {
+        json_array_append_new(states, json_pack("{s:I,s:I}", "max_total_num_tokens",
+                                                (json_int_t)reported_tokens(options),
+                                                "effective_max_running_requests_per_dp",
+                                                (json_int_t)options->max_running));
+    }
+    json_object_set_new(json, "internal_states", states);
     conn_reply_json(conn, 200, json);
 }
 
@@ -173,7 +177,7 @@ static json_t *load_of(const struct mock_worker *worker, uint32_t rank)
 
 static void reply_loads(struct conn *conn)
 {
-    uint32_t ranks = conn->worker->mock->options.dp_size;
+    uint32_t ranks = ranks_live(conn->worker).reported;
     json_t *loads = json_array();
     for (uint32_t i = 0; i < ranks; i++) {
         json_array_append_new(loads, load_of(conn->worker, i));
@@ -200,34 +204,35 @@ static enum gv_err write_gauges(const struct mock_worker *worker, uint32_t rank,
     enum gv_err err = GV_OK;
     for (int i = 0; i < 3 && err == GV_OK; i++) {
         err = gv_buf_append_format(out, "%s:%s{%s=\"%u\",model_name=\"%s\"} %.6f\n", prefix,
-                                   names[i], label, (unsigned)rank, model, values[i]);
+                                   names[i], label, ranks_number(worker, rank), model, values[i]);
     }
     for (int i = 0; i < 2 && err == GV_OK && vllm; i++) {
         err = gv_buf_append_format(
             out,
             "vllm:num_requests_waiting_by_reason{engine=\"%u\",model_name=\"%s\","
             "reason=\"%s\"} %u.0\n",
-            (unsigned)rank, model, i == 0 ? "capacity" : "deferred",
+            ranks_number(worker, rank), model, i == 0 ? "capacity" : "deferred",
             i == 0 ? load.waiting - load.deferred : load.deferred);
     }
     if (err == GV_OK && vllm) {
         err = gv_buf_append_format(
             out,
             "vllm:engine_sleep_state{engine=\"%u\",model_name=\"%s\",sleep_state=\"awake\"} %d.0\n",
-            (unsigned)rank, model, !worker->is_asleep);
+            ranks_number(worker, rank), model, !worker->is_asleep);
     }
     return err;
 }
 
 /* vLLM has a line for each rank, with the tokens of that rank and the blocks of all. */
-static enum gv_err write_cache_config(const struct mock_options *options, uint32_t rank,
+static enum gv_err write_cache_config(const struct mock_worker *worker, uint32_t rank,
                                       struct gv_buf *out)
 {
+    const struct mock_options *options = &worker->mock->options;
     uint64_t tokens = reported_tokens(options);
     uint32_t block_tokens = options->engine.block_tokens;
     char labels[96] = "";
     uint64_t blocks = tokens / block_tokens;
-    uint64_t block_count = blocks * options->dp_size;
+    uint64_t block_count = blocks * ranks_live(worker).reported;
     if (options->engine.checkpoint_blocks > 0) {
         /* With mixed layers, vLLM states what requests of the full context length can use. */
         uint64_t context = (uint64_t)context_of(options);
@@ -243,15 +248,15 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
         tokens = (uint64_t)(concurrency * (double)context);
     }
     const char *peer_tier = "vllm:kv_offload_config_info{tier=\"1:p2p\",engine=";
-    if (options->peer_port > 0 &&
-        gv_buf_append_format(out, "%s\"%u\"} 1.0\n", peer_tier, (unsigned)rank) != GV_OK) {
+    if (options->peer_port > 0 && gv_buf_append_format(out, "%s\"%u\"} 1.0\n", peer_tier,
+                                                       ranks_number(worker, rank)) != GV_OK) {
         return GV_ENOMEM;
     }
     if (options->engine.host_tokens > 0 && options->profile.store_times == 0 &&
         gv_buf_append_format(
             out,
             "vllm:kv_offload_config_info{cpu_kv_cache_size_tokens=\"%llu\",engine=\"%u\"} 1.0\n",
-            (unsigned long long)options->engine.host_tokens, (unsigned)rank) != GV_OK) {
+            (unsigned long long)options->engine.host_tokens, ranks_number(worker, rank)) != GV_OK) {
         return GV_ENOMEM;
     }
     if (options->engine.drops_last_block &&
@@ -264,7 +269,7 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
         "vllm:cache_config_info{block_size=\"%u\",enable_prefix_caching=\"%s\",engine=\"%u\","
         "kv_cache_size_tokens=\"%llu\",%snum_gpu_blocks=\"%llu\"} 1.0\n",
         (unsigned)options->engine.block_tokens,
-        options->engine.batch.cache_tokens > 0 ? "True" : "False", (unsigned)rank,
+        options->engine.batch.cache_tokens > 0 ? "True" : "False", ranks_number(worker, rank),
         (unsigned long long)tokens, labels, (unsigned long long)block_count);
 }
 
@@ -275,7 +280,7 @@ static void reply_metrics(struct conn *conn)
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, 131072);
     enum gv_err err = GV_OK;
-    uint32_t rank_count = options->lacks_stats ? 0 : options->dp_size;
+    uint32_t rank_count = options->lacks_stats ? 0 : ranks_live(worker).reported;
     for (uint32_t i = 0; i < rank_count && err == GV_OK; i++) {
         err = write_gauges(worker, i, &out);
     }
@@ -283,11 +288,12 @@ static void reply_metrics(struct conn *conn)
         bool vllm = options->kind == MOCK_VLLM;
         err = gv_buf_append_format(&out, "%s_total{%s=\"%u\",model_name=\"%s\"} %llu\n",
                                    vllm ? "vllm:num_preemptions" : "sglang:num_retracted_requests",
-                                   vllm ? "engine" : "dp_rank", (unsigned)i, options->models[0],
+                                   vllm ? "engine" : "dp_rank", ranks_number(worker, i),
+                                   options->models[0],
                                    (unsigned long long)worker->ranks[i].sched.preemption_count);
     }
     for (uint32_t i = 0; i < rank_count && err == GV_OK && options->kind == MOCK_VLLM; i++) {
-        err = write_cache_config(options, i, &out);
+        err = write_cache_config(worker, i, &out);
         err = err == GV_OK ? lookups_write(worker, i, &out) : err;
     }
     if (err == GV_OK) {

@@ -13,7 +13,7 @@ static bool is_held(const struct conn *conn)
 {
     const struct mock_worker *worker = conn->worker;
     if (conn->method == GV_METHOD_POST && (conn->has_rank || worker->mock->options.dp_size == 1)) {
-        return worker->holds[conn->rank % MOCK_RANKS_MAX] != MOCK_HOLD_NONE;
+        return worker->holds[ranks_named_place(conn)] != MOCK_HOLD_NONE;
     }
     for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
         if (conn->method == GV_METHOD_POST ? worker->holds[i] == MOCK_HOLD_NONE
@@ -26,8 +26,7 @@ static bool is_held(const struct conn *conn)
 
 void canary_reply(struct conn *conn)
 {
-    const struct sched *sched =
-        &conn->worker->ranks[conn->rank % conn->worker->mock->options.dp_size].sched;
+    const struct sched *sched = &conn->worker->ranks[ranks_named_place(conn)].sched;
     bool must_wait = conn->worker->is_frozen || conn->worker->is_paused || is_held(conn) ||
                      sched->waiting_count > 0;
     for (uint32_t i = 0; i < sched->running_count; i++) {
@@ -48,7 +47,9 @@ uint32_t canary_count_waiting(const struct mock_worker *worker, uint32_t rank)
     GV_LIST_EACH(&worker->conns, at, following)
     {
         const struct conn *conn = GV_CONTAINER(at, struct conn, link);
-        count += conn->state == CONN_DELAYED && canary_is(conn) && conn->rank == rank ? 1 : 0;
+        count += conn->state == CONN_DELAYED && canary_is(conn) && ranks_named_place(conn) == rank
+                     ? 1
+                     : 0;
     }
     return count;
 }

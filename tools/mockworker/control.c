@@ -154,6 +154,7 @@ static json_t *stats_of(const struct mock_worker *worker)
     json_object_set_new(json, "adapter_requests",
                         json_integer((json_int_t)stats->adapter_requests));
     json_object_set_new(json, "hangs", json_integer((json_int_t)stats->hangs));
+    json_object_set_new(json, "rank_refusals", json_integer((json_int_t)stats->rank_refusals));
     json_object_set_new(json, "rank_tests", json_integer((json_int_t)stats->rank_tests));
     json_object_set_new(json, "loaded_tokens", json_integer((json_int_t)stats->loaded_tokens));
     json_object_set_new(json, "computed_tokens",
@@ -230,16 +231,16 @@ static void set_speed(struct conn *conn, struct mock_worker *worker)
     reply_done(conn);
 }
 
-static void set_ignored_ranks(struct conn *conn, struct mock_worker *worker)
+static void set_ranks(struct conn *conn, struct mock_worker *worker)
 {
     struct gv_slice body = gv_buf_slice(&conn->body);
     json_t *json = json_loadb((const char *)body.data, body.len, 0, NULL);
-    const char *ignored = json_string_value(json_object_get(json, "ignored"));
-    worker->ignored_ranks = ignored == NULL                     ? MOCK_IGNORES_NONE
-                            : strcmp(ignored, "responses") == 0 ? MOCK_IGNORES_RESPONSES
-                                                                : MOCK_IGNORES_ALL;
+    if (ranks_control(worker, json)) {
+        reply_done(conn);
+    } else {
+        conn_error(conn, 400, "it has no such rank; see --dp-size");
+    }
     json_decref(json);
-    reply_done(conn);
 }
 
 static void set_store(struct conn *conn, struct shared_store *store)
@@ -306,7 +307,7 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
     } else if (gv_slice_is(path, "/_mock/hold")) {
         set_hold(conn, worker);
     } else if (gv_slice_is(path, "/_mock/ranks")) {
-        set_ignored_ranks(conn, worker);
+        set_ranks(conn, worker);
     } else if (gv_slice_is(path, "/_mock/kill")) {
         (void)raise(SIGKILL);
     } else if (gv_slice_is(path, "/_mock/restart")) {

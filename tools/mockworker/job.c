@@ -364,6 +364,12 @@ void job_start(struct conn *conn, enum gv_api endpoint)
         fail(job, status);
         return;
     }
+    if (job->is_at_lost_rank) {
+        job->work.request.prompt_tokens = job->work.request.output_tokens = 0;
+        job->is_aborted = true;
+        worker_wake(worker);
+        return;
+    }
     worker->stats.adapter_requests += adapters_named_by(job)[0] != '\0';
     job->is_held = must_hold(job);
     if (!job->is_held && !start_work(job)) {

@@ -33,6 +33,7 @@ struct job {
     bool has_broken;      /* a break of /_mock/break has taken place */
     bool is_too_long;     /* refused for its prompt */
     bool lacks_rank;      /* refused for the data-parallel rank that it names */
+    bool is_at_lost_rank; /* SGLang aborts it with `error` as the message */
     uint64_t sent_at_us;  /* when the stream last got bytes */
     char *model_json;     /* owned: the model's name with its quotes */
     char id[40];          /* hexadecimal, or the request's own "rid" */
@@ -57,7 +58,7 @@ static inline struct engine *job_engine(const struct job *job)
 #define ULL(value)    ((unsigned long long)(value))
 
 /* ranks.c: give the job the data-parallel rank that it names, or else let the engine choose one. If
- * the engine lacks that rank, `lacks_rank` and `error` are set. */
+ * the engine lacks that rank, `lacks_rank` or `is_at_lost_rank` is set, and `error`. */
 void ranks_place(struct job *job);
 
 /* answer.c: the text of answers. */

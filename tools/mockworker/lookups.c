@@ -89,8 +89,8 @@ enum gv_err lookups_write(const struct mock_worker *worker, uint32_t rank, struc
     enum gv_err err = GV_OK;
     for (size_t i = 0; i < sizeof names / sizeof names[0] && err == GV_OK; i++) {
         err = gv_buf_append_format(out, "vllm:%s_total{engine=\"%u\",model_name=\"%s\"} %llu.0\n",
-                                   names[i], (unsigned)rank, worker->mock->options.models[0],
-                                   (unsigned long long)values[i]);
+                                   names[i], ranks_number(worker, rank),
+                                   worker->mock->options.models[0], (unsigned long long)values[i]);
     }
     static const char *const sources[] = {"local_compute", "local_cache_hit",
                                           "external_kv_transfer"};
@@ -99,8 +99,8 @@ enum gv_err lookups_write(const struct mock_worker *worker, uint32_t rank, struc
         err = gv_buf_append_format(out,
                                    "vllm:prompt_tokens_by_source_total{engine=\"%u\",model_name=\"%"
                                    "s\",source=\"%s\"} %llu.0\n",
-                                   (unsigned)rank, worker->mock->options.models[0], sources[i],
-                                   (unsigned long long)tokens[i]);
+                                   ranks_number(worker, rank), worker->mock->options.models[0],
+                                   sources[i], (unsigned long long)tokens[i]);
     }
     return err;
 }

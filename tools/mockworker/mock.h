@@ -211,6 +211,7 @@ struct mock_stats {
     uint64_t aborts;          /* requests to /abort_request */
     uint64_t stored_requests; /* to /v1/responses/ID */
     uint64_t rank_requests[MOCK_RANKS_MAX];
+    uint64_t rank_refusals; /* of requests for a rank that it lacks or has lost */
     uint64_t rank_tests;
 };
 
@@ -223,6 +224,17 @@ struct mock_lookups {
     uint64_t external_tokens; /* from the host, or from a prefill engine */
     uint64_t computed_tokens;
     uint64_t generated_tokens;
+};
+
+/* How the ranks differ from those of --dp-size, which is the most that an engine can have. Zeros
+ * are an engine that has always had all of them. */
+struct mock_live_ranks {
+    uint32_t count;    /* that it has now */
+    uint32_t launched; /* that it had at its start */
+    uint32_t reported; /* the most that it has had; their gauges stay */
+    uint32_t first;    /* the number of the first in the whole engine */
+    bool is_rust;      /* vLLM's Rust frontend takes those numbers in requests too */
+    bool is_lost[MOCK_RANKS_MAX];
 };
 
 struct mock_worker {
@@ -253,6 +265,7 @@ struct mock_worker {
     struct mock_lookups lookups[MOCK_RANKS_MAX]; /* of the jobs that were released */
     enum mock_hold holds[MOCK_RANKS_MAX];
     enum mock_ignored_ranks ignored_ranks;
+    struct mock_live_ranks live;
     bool is_frozen; /* it computes nothing, and reports the following figures of each rank */
     struct sched_load frozen_loads[MOCK_RANKS_MAX];
     struct mock_lookups frozen_lookups[MOCK_RANKS_MAX];
@@ -373,6 +386,14 @@ uint32_t canary_count_waiting(const struct mock_worker *worker, uint32_t rank);
 /** Respond if the rank is no number, or if this is a router's test of that. Like a canary,
  * such a request is no job. Returns whether it has responded. */
 bool ranks_answer(struct conn *conn);
+/** The worker's `live` ranks, with --dp-size in place of zeros. */
+struct mock_live_ranks ranks_live(const struct mock_worker *worker);
+/** The number of rank `place` in reports. */
+unsigned ranks_number(const struct mock_worker *worker, uint32_t place);
+/** The place in `ranks` of the rank in the request's head, or 0. */
+uint32_t ranks_named_place(const struct conn *conn);
+/** Handle POST /_mock/ranks. false: it names a rank beyond --dp-size. */
+bool ranks_control(struct mock_worker *worker, const json_t *order);
 
 /* kinds.c: paths that only some kinds of engine have. */
 void kinds_reply_props(struct conn *conn);

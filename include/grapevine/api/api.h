@@ -78,6 +78,7 @@ struct gv_api_spec {
         samples; /* the GV_SAMPLES() of request_size.h that an engine may honor at all its paths */
     enum gv_pair_use pair_use;
     enum gv_rank_api rank_api; /* 0: it is in no group */
+    bool explains_aborts;      /* SGLang's response to an aborted request has the reason */
     bool takes_rid;       /* SGLang accepts "rid" here, the id by which a request can be aborted */
     bool takes_kv_source; /* vLLM accepts a peer to pull from here; see pull.h */
     const char *alternate_engine; /* a kind of engine that needs `alternate_path`, or NULL */

@@ -30,6 +30,6 @@ struct gv_fixed_sample {
 
 /* The least work for a model of each task. They need no chat template. */
 extern const struct gv_fixed_sample gv_sample_completion, gv_sample_embedding, gv_sample_pooling;
-extern const struct gv_fixed_sample gv_sample_response, gv_sample_message;
+extern const struct gv_fixed_sample gv_sample_response, gv_sample_message, gv_sample_generate;
 
 #endif

@@ -132,6 +132,9 @@ struct gv_engine {
     const struct gv_engine_sign *signs;           /* may be NULL */
     const struct gv_admin_call *admin_calls;      /* see admin_call.h; may be NULL */
     const struct gv_id_form *id_forms;            /* likewise */
+    const struct gv_fixed_sample *rank_probe;     /* shows whether a rank is lost; may be NULL */
+    bool states_ranks;        /* the response to the first of `rank_tests` lists the ranks it has */
+    bool aborts_at_lost_rank; /* as if an operator had aborted the request */
     /* A suffix that requests may omit from a model name, such as ":latest". Letter case is then
      * ignored too. NULL if names must match exactly. */
     const char *default_tag;

@@ -14,9 +14,9 @@
 #include <jansson.h>
 
 #define GV_ENGINE_RUN_ID_BYTES 64
-/* Limit of workers: Data-parallel ranks of one engine. Beyond: The engine is used as one worker;
- * the log has `worker.beyond_limit`. */
-#define GV_ENGINE_RANKS_MAX  64
+/* Limit of workers: Data-parallel ranks at one address. Beyond: The engine chooses among them
+ * itself; the log has `worker.beyond_limit`. */
+#define GV_ENGINE_RANKS_MAX  512
 #define GV_ENGINE_TOKENS_MAX 1e15 /* of a KV cache; a larger number is ignored */
 #define GV_ENGINE_GIB        1073741824.0
 
@@ -75,16 +75,18 @@ struct gv_engine_info {
     enum gv_engine_sleep sleep;
     bool has_sleep_path;   /* the engine answers at gv_engine.sleep_path */
     bool sleeps_when_idle; /* the engine may sleep when idle, and load polls would prevent that */
-    bool has_more_ranks;   /* the engine has more than GV_ENGINE_RANKS_MAX ranks */
     bool has_lora;         /* it has shown that it takes LoRA adapters, or hides whether it does */
     bool has_role;
     enum gv_pool role; /* meaningful when has_role */
     struct gv_engine_run run;
     struct gv_engine_prompts prompts;
     enum gv_store_writes store_writes;
-    uint32_t dp_size;        /* data-parallel ranks; 0: unknown */
-    uint16_t batch_limit;    /* requests that one rank runs at a time; 0: unknown */
-    uint16_t first_rank;     /* the number by which it reports the rank that requests call 0 */
+    /* These four are what the engine says of its data-parallel ranks; see engine_ranks.h. */
+    uint32_t dp_size;                    /* the ranks in its reports; 0: unknown */
+    uint16_t first_rank;                 /* the lowest number among those */
+    bool takes_reported_ranks;           /* requests are known to name ranks by the same numbers */
+    struct gv_rank_numbers stated_ranks; /* in its last refusal of a rank; zeros: there is none */
+    uint16_t batch_limit;                /* requests that one rank runs at a time; 0: unknown */
     uint64_t host_tokens;    /* of the KV cache in the host's memory, of one rank; 0: unknown */
     enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */
     bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
@@ -98,7 +100,8 @@ struct gv_engine_info {
     bool sends_events_away;  /* it connects to another host with its KV cache events */
     bool has_full_attention; /* no layer has a sliding window or a recurrent state */
     uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */
-    struct gv_kv_ports kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events by rank; zeros: none */
+    struct gv_kv_ports
+        kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events, from the first rank on; zeros: none */
 };
 
 /* The load of one rank. */

@@ -52,10 +52,10 @@ struct gv_probe_events {
     /** The state of a worker, as this node sees it, has changed. The registry has it already;
      * the owner publishes it to the mesh. `worker` is borrowed for the call. */
     void (*on_opinion)(void *owner, const struct gv_worker *worker);
-    /** With --dp-aware: the engine of `worker` has `count` ranks, 2 or more, and the worker is to
-     * be replaced by one for each. Comes again until that is done. `worker` is borrowed for the
-     * call. NULL: workers are not replaced. */
-    void (*on_ranks)(void *owner, const struct gv_worker *worker, uint32_t count);
+    /** With --dp-aware: the engine of `worker`, which may be one of its ranks, is to have a worker
+     * for each of `ranks`. After false, it comes again. `worker` is borrowed for the call. NULL:
+     * workers are not replaced. */
+    bool (*on_ranks)(void *owner, const struct gv_worker *worker, struct gv_rank_numbers ranks);
     /** The engine of `worker` has several ranks: may the node choose among them, or why not? NULL:
      * it never does. */
     enum gv_rank_routing (*get_rank_routing)(void *owner, const struct gv_worker *worker);
@@ -67,7 +67,8 @@ struct gv_probe_events {
     bool (*is_ready_at_its_host)(void *owner, const struct gv_worker *worker);
     /** This node's place among the live ones. NULL: it is alone. */
     struct gv_turns (*get_turns)(void *owner);
-    /** While nodes take turns: the gv_turns_digest() of `worker` has changed. */
+    /** The ranks of `worker` or their `is_lost` have changed, or its gv_turns_digest() has while
+     * nodes take turns. */
     void (*on_digest)(void *owner, const struct gv_worker *worker);
     /** An engine has lost its cache: send `operation`, borrowed for the call, to the other nodes.
      */

@@ -109,6 +109,14 @@ GV_MUST_USE enum gv_err gv_mesh_put_worker(struct gv_mesh *mesh, const struct gv
 GV_MUST_USE enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *url);
 
 /**
+ * Give the engine of the worker at `url` a worker for each of `ranks`, in place of the whole worker
+ * or of those from an earlier split. A rank that was given with its URL is left alone. Any thread.
+ * Errors as gv_mesh_put_worker().
+ */
+GV_MUST_USE enum gv_err gv_mesh_split_worker(struct gv_mesh *mesh, const char *url,
+                                             struct gv_rank_numbers ranks);
+
+/**
  * Add a worker to the list of this node, or describe it anew; take one off it; and make these
  * changes count. gossip/worker_lists.h says what follows from the lists of all nodes.
  * `silent_sources` has a bit for each enum gv_discovery_source that does not answer. Any thread.

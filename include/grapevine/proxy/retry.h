@@ -122,10 +122,12 @@ enum gv_retry_event_kind {
 
 struct gv_retry_event {
     enum gv_retry_event_kind kind;
-    uint32_t leg;        /* HEAD, BODY, HELD, END, FAILED, MOVE, BUFFER_FULL */
-    uint32_t leg_count;  /* PICKED */
-    bool is_provider;    /* PICKED: the attempt goes to a provider */
-    bool is_free;        /* PICKED: the attempt is in panic mode, and the request could wait */
+    uint32_t leg;       /* HEAD, BODY, HELD, END, FAILED, MOVE, BUFFER_FULL */
+    uint32_t leg_count; /* PICKED */
+    bool is_provider;   /* PICKED: the attempt goes to a provider */
+    /* The attempt does not count. PICKED: it is in panic mode, and the request could wait. FAILED:
+     * the engine has refused what the node added to the request. */
+    bool is_free;
     uint16_t status;     /* HEAD */
     enum gv_cause cause; /* FAILED, MOVE; HEAD: CLOSED if the verdict is GV_VERDICT_STOPPED */
     bool was_sent;       /* with CLOSED: the request was sent, and may have crashed the worker */

@@ -360,7 +360,8 @@ static void add_ranks(json_t *json, const struct gv_admin_parts *parts,
     json_t *ranks = json_array();
     for (uint32_t i = 0; i < worker->rank_count; i++) {
         const struct gv_worker *rank = &worker->ranks[i];
-        json_t *one = json_pack("{s:I}", "dp_rank", (json_int_t)rank->rank);
+        json_t *one = json_pack("{s:I, s:b}", "dp_rank", (json_int_t)rank->rank, "lost",
+                                (int)gv_outlier_get(parts->shared->load, rank->index).is_lost);
         add_use(one, parts, rank, blocks_of(parts->shared->tries, trees, tree_count, rank));
         gv_cache_state_add_rank(one, parts->shared, rank);
         json_array_append_new(ranks, one);
@@ -369,7 +370,7 @@ static void add_ranks(json_t *json, const struct gv_admin_parts *parts,
                         json_pack("{s:I, s:s, s:s, s:o, s:o}", "size",
                                   (json_int_t)gv_rank_state_count(parts->shared, worker), "routing",
                                   gv_rank_routing_name(worker->rank_routing), "reason",
-                                  gv_rank_state_reason(worker), "ignored_apis",
+                                  gv_rank_routing_reason(worker->rank_routing), "ignored_apis",
                                   gv_rank_state_ignored_apis(worker), "ranks", ranks));
 }
 

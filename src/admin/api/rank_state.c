@@ -10,18 +10,6 @@ uint32_t gv_rank_state_count(const struct gv_proxy_shared *shared, const struct 
                : gv_engine_cache_told(gv_load_cache(shared->load, worker->index)).rank_count;
 }
 
-const char *gv_rank_state_reason(const struct gv_worker *worker)
-{
-    static const char *const reasons[GV_RANK_ROUTING_COUNT] = {
-        [GV_RANK_ROUTING_NONE] = "the node cannot address them",
-        [GV_RANK_ROUTING_ON] = "the node chooses among them",
-        [GV_RANK_ROUTING_OFF] = "the node has --rank-routing off",
-        [GV_RANK_ROUTING_POLICY] = "the policy of its pool does not look at prompts",
-        [GV_RANK_ROUTING_CLUSTER] = "another node does not route to ranks",
-        [GV_RANK_ROUTING_IGNORED] = "the engine, or a proxy in front of it, ignores the choice"};
-    return reasons[worker->rank_routing];
-}
-
 json_t *gv_rank_state_ignored_apis(const struct gv_worker *worker)
 {
     static const struct {

@@ -1,5 +1,5 @@
 /*
- * rank_state.h - whether this node chooses among the data-parallel ranks of an engine, in words.
+ * rank_state.h - what the views show of an engine's data-parallel ranks.
  *
  * One thread: the service thread.
  */
@@ -10,9 +10,6 @@
 
 /** The ranks that the worker's engine has, whether or not the node chooses among them. */
 uint32_t gv_rank_state_count(const struct gv_proxy_shared *shared, const struct gv_worker *worker);
-
-/** The worker's `rank_routing` as a clause; static. */
-const char *gv_rank_state_reason(const struct gv_worker *worker);
 
 /** The names of the APIs in which its engine is known to ignore the choice; a new array. */
 json_t *gv_rank_state_ignored_apis(const struct gv_worker *worker);

@@ -50,7 +50,7 @@ static void judge_ranks(struct gv_exam *exam)
         char detail[GV_EXAM_DETAIL_BYTES];
         (void)snprintf(detail, sizeof detail, "%u ranks; %s",
                        (unsigned)gv_rank_state_count(exam->shared->node, worker),
-                       gv_rank_state_reason(worker));
+                       gv_rank_routing_reason(worker->rank_routing));
         gv_exam_report(exam, GV_FINDING_RANKS_UNUSED, NULL, detail);
     } else if (worker->rank_routing == GV_RANK_ROUTING_NONE && exam->info.dp_size > 1 &&
                exam->own.uri.dp_rank < 0) {

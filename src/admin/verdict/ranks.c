@@ -1,4 +1,5 @@
-/* ranks.c - data-parallel ranks that are frozen, or that nodes cannot choose; see findings.h. */
+/* ranks.c - data-parallel ranks that are frozen or lost, or that nodes cannot choose; see
+ * findings.h. */
 #include "admin/verdict/findings.h"
 
 #include "admin/api/rank_state.h"
@@ -17,18 +18,23 @@ void gv_findings_diagnose_ranks(const struct gv_proxy_shared *shared,
             continue;
         }
         if (worker->rank_routing == GV_RANK_ROUTING_CLUSTER ||
-            worker->rank_routing == GV_RANK_ROUTING_IGNORED) {
+            worker->rank_routing == GV_RANK_ROUTING_IGNORED ||
+            worker->rank_routing == GV_RANK_ROUTING_LIMIT) {
             (void)snprintf(detail, sizeof detail, "%u ranks",
                            (unsigned)gv_rank_state_count(shared, worker));
             report(owner,
                    worker->rank_routing == GV_RANK_ROUTING_CLUSTER ? GV_FINDING_RANKS_VETOED
+                   : worker->rank_routing == GV_RANK_ROUTING_LIMIT ? GV_FINDING_RANKS_BEYOND_LIMIT
                                                                    : GV_FINDING_RANKS_IGNORED,
                    worker->url, detail);
         }
         for (uint32_t rank = 0; rank < worker->rank_count; rank++) {
-            if (gv_outlier_get(shared->load, worker->ranks[rank].index).is_frozen) {
-                (void)snprintf(detail, sizeof detail, "rank %u", (unsigned)rank);
-                report(owner, GV_FINDING_RANK_FROZEN, worker->url, detail);
+            struct gv_outlier outlier = gv_outlier_get(shared->load, worker->ranks[rank].index);
+            if (outlier.is_ejected) {
+                (void)snprintf(detail, sizeof detail, "rank %u",
+                               (unsigned)worker->ranks[rank].rank);
+                report(owner, outlier.is_lost ? GV_FINDING_RANK_LOST : GV_FINDING_RANK_FROZEN,
+                       worker->url, detail);
             }
         }
     }

@@ -14,7 +14,8 @@ enum gv_event_role {
     GV_ROLE_KEEP_ALIVE,
     GV_ROLE_PREAMBLE, /* engines may send it before they have computed the prompt */
     GV_ROLE_OUTPUT,
-    GV_ROLE_FINISH, /* the answer is complete, and tokens were generated */
+    GV_ROLE_FINISH,       /* the answer is complete, and tokens were generated */
+    GV_ROLE_EMPTY_FINISH, /* as FINISH, but it counts no tokens; without output it is an abort */
     GV_ROLE_END,    /* an end that shows no tokens; it is an abort unless output preceded it */
     GV_ROLE_FAILURE /* an error or an abort */
 };

@@ -171,6 +171,9 @@ static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv
 {
     struct gv_verdict failure = GV_VERDICT_ABORT;
     enum gv_event_role role = role_of(reader, event, &failure);
+    if (role == GV_ROLE_EMPTY_FINISH) {
+        role = reader->has_output ? GV_ROLE_FINISH : GV_ROLE_END;
+    }
     if (role == GV_ROLE_FAILURE || (role == GV_ROLE_END && !reader->has_output)) {
         note_error(reader, failure, gv_sse_data(event));
     } else if (role == GV_ROLE_FINISH && reader->checks_ends &&

@@ -21,6 +21,8 @@ static const struct phrase {
     {"model's context length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang before 1.0 */
     {"available context size", {GV_VERDICT_TOO_LONG, 400}}, /* llama.cpp */
     {"data_parallel_rank ", {GV_VERDICT_NO_RANK, 400}},     /* vLLM */
+    {"data parallel rank ", {GV_VERDICT_NO_RANK, 400}},     /* vLLM's Rust frontend */
+    {"DP rank ", {GV_VERDICT_NO_RANK, 400}},                /* SGLang has lost it */
     {"routed_dp_rank=", {GV_VERDICT_NO_RANK, 400}},         /* SGLang */
     {"{'message': 'da...", {GV_VERDICT_NO_RANK, 400}},      /* vLLM 0.32 in a stream of Messages */
     {"too large to process", {GV_VERDICT_REJECTED, 500}},   /* llama.cpp: above its batch size */

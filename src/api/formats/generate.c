@@ -246,6 +246,7 @@ const struct gv_api_spec gv_api_generate = {
     .rank_api = GV_RANK_API_COMPLETIONS,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
+    .explains_aborts = true,
     .answer = &gv_openai_answer,
     .stream = &stream,
     .request = &request,

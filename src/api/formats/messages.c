@@ -16,7 +16,8 @@ static const struct gv_api_field fields[] = {
 };
 
 /* Judge the end of a message; `owner` is the object with "stop_reason". After an abort, vLLM gives
- * no stop reason, or gives "end_turn" with zero output tokens. */
+ * no stop reason, or gives "end_turn" with zero output tokens. So does SGLang, which may not count
+ * the prompt either. */
 static enum gv_event_role judge_stop(struct gv_slice json, struct gv_slice owner,
                                      struct gv_verdict *failure)
 {
@@ -25,7 +26,13 @@ static enum gv_event_role judge_stop(struct gv_slice json, struct gv_slice owner
         *failure = GV_VERDICT_ABORT;
         return GV_ROLE_FAILURE;
     }
-    return gv_openai_has_no_output(json) ? GV_ROLE_END : GV_ROLE_FINISH;
+    struct gv_slice usage;
+    bool counts_none = gv_escape_equals(value, "\"end_turn\"") &&
+                       gv_splice_find_set(json, "usage", &usage) &&
+                       gv_splice_number(usage, "output_tokens", 1) == 0;
+    return gv_openai_has_no_output(json) ? GV_ROLE_END
+           : counts_none                 ? GV_ROLE_EMPTY_FINISH
+                                         : GV_ROLE_FINISH;
 }
 
 static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
@@ -56,13 +63,32 @@ static bool is_token(struct gv_slice event, bool *may_have_usage)
     return event.len > sizeof line && memcmp(event.data, line, sizeof line - 1) == 0;
 }
 
+static bool has_content(struct gv_slice message)
+{
+    struct gv_slice blocks = {};
+    struct gv_slice block;
+    struct gv_slice text;
+    (void)gv_splice_find_set(message, "content", &blocks);
+    while (blocks.len > 0 && gv_splice_next(&blocks, &block)) {
+        if (!gv_splice_find(block, "text", &text) || !gv_slice_is(text, "\"\"")) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
 {
     struct gv_slice type;
     if (!gv_splice_find(json, "type", &type) || !gv_escape_equals(type, "\"message\"")) {
         return gv_verdict_find_error(json, failure);
     }
-    return judge_stop(json, json, failure) == GV_ROLE_FAILURE;
+    enum gv_event_role role = judge_stop(json, json, failure);
+    if (role == GV_ROLE_EMPTY_FINISH && !has_content(json)) {
+        *failure = GV_VERDICT_ABORT;
+        return true;
+    }
+    return role == GV_ROLE_FAILURE;
 }
 
 static enum gv_err write_error(const struct gv_stream_error *error, struct gv_buf *out)

@@ -19,7 +19,9 @@ static bool is_failure(struct gv_slice finish, struct gv_verdict *failure)
     (void)gv_splice_find(finish, "type", &type);
     bool is_abort = gv_escape_equals(type, "\"abort\"");
     if (is_abort && gv_splice_number(finish, "status_code", 0) < 400) {
-        *failure = GV_VERDICT_ABORT;
+        /* SGLang also aborts a request for a rank that it has lost, and says so only here. */
+        struct gv_verdict error = gv_verdict_of_error(0, finish);
+        *failure = error.kind == GV_VERDICT_NO_RANK ? error : GV_VERDICT_ABORT;
     } else if (is_abort || gv_escape_equals(type, "\"error\"")) {
         *failure = gv_verdict_of_error_value(finish);
     } else {

@@ -143,6 +143,7 @@ const struct gv_api_spec gv_api_responses = {
     .samples = GV_SAMPLES(N_CMPL),
     .is_cached = true,
     .rank_api = GV_RANK_API_RESPONSES,
+    .explains_aborts = true,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_kv_source = true,
     .requires_cached = true,

@@ -23,6 +23,8 @@ const struct gv_fixed_sample gv_sample_response = {
     "/v1/responses", "{\"input\":\"Hi\",\"max_output_tokens\":1,\"store\":false}"};
 const struct gv_fixed_sample gv_sample_message = {
     "/v1/messages", "{\"messages\":[{\"role\":\"user\",\"content\":\"Hi\"}],\"max_tokens\":1}"};
+const struct gv_fixed_sample gv_sample_generate = {
+    "/generate", "{\"input_ids\":[1],\"sampling_params\":{\"max_new_tokens\":1}}"};
 const struct gv_fixed_sample gv_sample_embedding = {"/v1/embeddings", "{\"input\":\"Hi\"}"};
 const struct gv_fixed_sample gv_sample_pooling = {"/pooling", "{\"input\":\"Hi\"}"};
 

@@ -111,41 +111,6 @@ uint32_t gv_engine_info_context(const struct gv_engine_info *info)
 
 #define DEFAULT_EVENTS_PORT 5557 /* if a configuration names no endpoint */
 
-static bool lacks_transfers(const struct gv_engine_prompts *prompts, enum gv_pool pool)
-{
-    return pool == GV_POOL_DECODE && prompts->received == 0 &&
-           prompts->computed - prompts->first_computed >= GV_ENGINE_UNTRANSFERRED_TOKENS;
-}
-
-struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int32_t rank,
-                                          enum gv_pool pool)
-{
-    uint32_t rank_count = rank < 0 && info->dp_size > 1 ? info->dp_size : 1;
-    struct gv_cache_told told = {.host_tokens = info->host_tokens * rank_count,
-                                 .farthest = info->farthest,
-                                 .block_tokens = info->block_tokens,
-                                 .has_full_attention = info->has_full_attention,
-                                 .may_drop_block = info->may_drop_block,
-                                 .rank_count = rank_count,
-                                 .first_rank = info->first_rank,
-                                 .bootstrap_port =
-                                     pool == GV_POOL_PREFILL ? info->bootstrap_port : 0,
-                                 .has_store = info->has_store && pool != GV_POOL_DECODE,
-                                 .lacks_transfers = lacks_transfers(&info->prompts, pool),
-                                 .store_writes = info->store_writes,
-                                 .is_off = info->is_cache_off && pool == GV_POOL_DECODE};
-    if (told.farthest == GV_TIER_DEVICE && info->has_connector_hits && pool != GV_POOL_DECODE) {
-        told.farthest = GV_TIER_HOST;
-    }
-    /* A process may serve one rank of a larger engine, so its first rank need not be 0. */
-    for (int32_t i = 0; i < GV_ENGINE_RANKS_MAX && told.ports.events == 0; i++) {
-        if (rank < 0 || rank == i) {
-            told.ports = info->kv_ports[i];
-        }
-    }
-    return told;
-}
-
 /* The port of a TCP address of ZeroMQ; 0: it is none. Its host is never used: an engine must not
  * make routers connect to other hosts. */
 static uint16_t port_of(const json_t *endpoint)

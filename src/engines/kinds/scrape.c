@@ -146,16 +146,21 @@ bool gv_scrape_run(struct gv_slice text, const char *prompt_tokens, struct gv_en
 
 /* ---- load ---- */
 
-/* The load of `rank`, added when it is new; NULL: there are too many ranks. */
+/* The load of `rank`, added when it is new. Of an engine with too many ranks only the sums are
+ * used, so the last load takes the rest. */
 static struct gv_engine_load *get_load(struct gv_engine_load *loads, uint32_t *count, uint32_t rank)
 {
+    uint32_t usual = *count > 0 ? rank - loads[0].rank : 0;
+    if (usual < *count && loads[usual].rank == rank) {
+        return &loads[usual];
+    }
     for (uint32_t i = 0; i < *count; i++) {
         if (loads[i].rank == rank) {
             return &loads[i];
         }
     }
     if (*count == GV_ENGINE_RANKS_MAX) {
-        return NULL;
+        return &loads[*count - 1];
     }
     loads[*count] = (struct gv_engine_load){.rank = rank};
     return &loads[(*count)++];

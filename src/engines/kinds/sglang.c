@@ -124,6 +124,8 @@ static const struct gv_admin_call admin_calls[] = {
 const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
     .rank_tests = rank_tests,
+    .rank_probe = &gv_sample_generate, /* its abort gives the reason */
+    .aborts_at_lost_rank = true,
     .has_model_lists = true,
     /* With --stream-response-default-include-usage, SGLang sends token counts unasked. The router
      * cannot detect that setting from an answer. */

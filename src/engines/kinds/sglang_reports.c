@@ -86,7 +86,7 @@ static void read_capacity(struct gv_engine_info *info, const json_t *json)
         tokens +=
             own > 0 ? own : gv_json_uint(json_object_get(state, "memory_usage"), "token_capacity");
     }
-    if (tokens > 0 && state_count < rank_count) {
+    if (tokens > 0 && state_count != rank_count) {
         tokens = tokens / state_count * rank_count;
     }
     for (size_t i = 0; tokens == 0 && i < sizeof names / sizeof names[0]; i++) {
@@ -209,9 +209,10 @@ static void read_kv_events(struct gv_engine_info *info, const json_t *json)
     json_t *config = text != NULL ? gv_json_parse(gv_slice_text(text)) : NULL;
     info->sends_events_away = false;
     struct gv_kv_ports first = gv_engine_info_read_kv_ports(info, config, binds_events);
-    for (uint32_t rank = 0; rank < GV_ENGINE_RANKS_MAX; rank++) {
-        info->kv_ports[rank] = (struct gv_kv_ports){.events = port_of_rank(first.events, rank),
-                                                    .replay = port_of_rank(first.replay, rank)};
+    for (uint32_t i = 0; i < GV_ENGINE_RANKS_MAX; i++) {
+        uint32_t rank = info->first_rank + i;
+        info->kv_ports[i] = (struct gv_kv_ports){.events = port_of_rank(first.events, rank),
+                                                 .replay = port_of_rank(first.replay, rank)};
     }
     json_decref(config);
 }
@@ -237,14 +238,25 @@ static void read_model(struct gv_engine_info *info, const json_t *json)
     }
 }
 
-/* Ranks are whole copies of the model or groups of data-parallel attention; SGLang refuses to have
- * both. Its Rust frontend reports the groups as `dp_size` too, so a product would count them twice.
+/*
+ * Ranks are whole copies of the model or groups of data-parallel attention; SGLang refuses to have
+ * both. The options are those of the start, so after elastic scaling only `internal_states` has
+ * their number. Some versions report only the first rank there.
+ *
+ * The Rust frontend has a port for each rank, which serves no other one.
  */
-static uint64_t rank_count_of(const json_t *json)
+static void read_ranks(struct gv_engine_info *info, const json_t *json)
 {
     uint64_t copies = gv_json_uint(json, "dp_size");
     uint64_t groups = gv_json_uint(json, "attn_dp_size");
-    return copies > groups ? copies : groups;
+    size_t state_count = json_array_size(json_object_get(json, "internal_states"));
+    uint64_t count = state_count > 1 ? state_count : copies > groups ? copies : groups;
+    const json_t *deployment = json_object_get(json, "deployment_info");
+    uint64_t own = gv_json_uint(deployment, "dp_rank");
+    info->takes_reported_ranks =
+        json_is_integer(json_object_get(deployment, "dp_rank")) && own <= UINT16_MAX;
+    info->first_rank = info->takes_reported_ranks ? (uint16_t)own : 0;
+    info->dp_size = info->takes_reported_ranks ? 1 : count <= UINT16_MAX ? (uint32_t)count : 0;
 }
 
 bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice body)
@@ -254,9 +266,7 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
     if (is_understood) {
         read_model(info, json);
         read_role(info, json);
-        uint64_t dp_size = rank_count_of(json);
-        info->dp_size = dp_size <= GV_ENGINE_RANKS_MAX ? (uint32_t)dp_size : 0;
-        info->has_more_ranks = dp_size > GV_ENGINE_RANKS_MAX;
+        read_ranks(info, json);
         /* A small KV cache limits the prompt to less than the context length. */
         info->prompt_max_tokens = gv_json_context(json, "max_req_input_len");
         read_capacity(info, json);

@@ -7,43 +7,35 @@
 
 #define LORA_GAUGE GV_METRICS_PAGE_LORA_GAUGE
 
-/* The ranks found so far, in the order of their first line. */
+/* The ranks found so far. */
 struct ranks {
-    uint32_t count;
-    double numbers[GV_ENGINE_RANKS_MAX];
-    bool has_more;
+    uint32_t count, lowest, highest;
+    uint8_t seen[(UINT16_MAX + 1) / 8]; /* a bit for each number */
 };
 
-/* false: it was there already, or there are too many. */
-static bool add_rank(struct ranks *ranks, double number)
+/* false: it was there already, or no rank has such a number. */
+static bool add_rank(struct ranks *ranks, double label)
 {
-    for (uint32_t i = 0; i < ranks->count; i++) {
-        if (ranks->numbers[i] == number) {
-            return false;
-        }
-    }
-    if (ranks->count == GV_ENGINE_RANKS_MAX) {
-        ranks->has_more = true;
+    uint32_t number = label <= UINT16_MAX ? (uint32_t)label : 0;
+    uint8_t bit = (uint8_t)(1U << number % 8);
+    if (label > UINT16_MAX || (ranks->seen[number / 8] & bit) != 0) {
         return false;
     }
-    ranks->numbers[ranks->count++] = number;
+    ranks->seen[number / 8] |= bit;
+    ranks->lowest = ranks->count == 0 || number < ranks->lowest ? number : ranks->lowest;
+    ranks->highest = number > ranks->highest ? number : ranks->highest;
+    ranks->count += 1;
     return true;
 }
 
-/* With --data-parallel-hybrid-lb, a host serves a range of a larger engine's ranks. It reports them
- * by their numbers in the engine, but a request names one by its place in that range. If the
- * numbers have gaps, those places are not known, and the count is 0. */
+/* With --data-parallel-hybrid-lb, a host serves a range of a larger engine's ranks, and reports
+ * them by their numbers in the engine. If the numbers have gaps, it is not known how requests name
+ * them, and the count is 0. */
 static void set_ranks(struct gv_engine_info *info, const struct ranks *ranks)
 {
-    double first = ranks->numbers[0];
-    double last = first;
-    for (uint32_t i = 1; i < ranks->count; i++) {
-        first = fmin(first, ranks->numbers[i]);
-        last = fmax(last, ranks->numbers[i]);
-    }
-    bool is_range = first >= 0 && last - first < ranks->count && last <= UINT16_MAX;
+    bool is_range = ranks->highest - ranks->lowest < ranks->count;
     info->dp_size = is_range ? ranks->count : 0;
-    info->first_rank = is_range ? (uint16_t)first : 0;
+    info->first_rank = is_range ? (uint16_t)ranks->lowest : 0;
 }
 
 /*
@@ -274,7 +266,6 @@ bool gv_vllm_read_metrics(struct gv_engine_info *info, struct gv_slice body)
                      gv_slice_find(body, gv_slice_text(LORA_GAUGE)) != NULL;
     struct gv_residency_report residency = {.slots = 0};
     info->adapter_slots = gv_vllm_read_residency(body, &residency) ? residency.slots : 0;
-    info->has_more_ranks = ranks.has_more;
     if (!info->has_sleep_path) {
         info->sleep = is_asleep_by_gauge(body) ? GV_ENGINE_ASLEEP : GV_ENGINE_AWAKE;
     }

@@ -12,6 +12,7 @@
 #include "grapevine/routing/health/not_now.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/sync/provider_sync.h"
+#include "mesh/sync/rank_workers.h"
 #include "mesh/sync/rule_sync.h"
 
 #include <string.h>
@@ -24,6 +25,7 @@ enum command_kind {
     COMMAND_OPERATION = 0,
     COMMAND_PUT,
     COMMAND_DELETE,
+    COMMAND_SPLIT,
     COMMAND_LIST,
     COMMAND_UNLIST,
     COMMAND_PUBLISH_LIST,
@@ -60,6 +62,12 @@ struct worker_command {
     /* Whole for PUT and LIST; else only the URL, or the key and who gets it. */
     struct gv_worker worker;
     const char *models[]; /* the names of its models, followed by their texts */
+};
+
+struct split_command {
+    struct command head;
+    struct gv_rank_numbers ranks;
+    char url[GV_WORKER_URL_MAX];
 };
 
 struct list_command {
@@ -202,6 +210,18 @@ static enum gv_err post_url(struct gv_mesh *mesh, enum command_kind kind, const 
 enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *url)
 {
     return post_url(mesh, COMMAND_DELETE, url, GV_ACTION_REMOVE);
+}
+
+enum gv_err gv_mesh_split_worker(struct gv_mesh *mesh, const char *url,
+                                 struct gv_rank_numbers ranks)
+{
+    struct split_command *command = write_command(mesh, COMMAND_SPLIT, sizeof *command);
+    if (command == NULL) {
+        return GV_EFULL;
+    }
+    command->ranks = ranks;
+    gv_slice_copy_text(gv_slice_text(url), command->url, sizeof command->url);
+    return post(mesh, command);
 }
 
 enum gv_err gv_mesh_unlist_worker(struct gv_mesh *mesh, const char *url)
@@ -370,6 +390,11 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         gv_worker_records_delete(mesh, ((const struct worker_command *)command)->worker.url,
                                  GV_DELETION_PLAIN);
         break;
+    case COMMAND_SPLIT: {
+        const struct split_command *split = command;
+        gv_rank_workers_split(mesh, split->url, split->ranks);
+        break;
+    }
     case COMMAND_LIST:
         gv_loopback_workers_list(mesh, &((const struct worker_command *)command)->worker);
         break;
@@ -399,7 +424,7 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         set_health(mesh, command);
         break;
     case COMMAND_DIGEST:
-        gv_remote_state_publish_digest(mesh, ((const struct worker_command *)command)->worker.url);
+        gv_engine_digests_publish(mesh, ((const struct worker_command *)command)->worker.url);
         break;
     case COMMAND_SETTING: {
         const struct setting_command *setting = command;

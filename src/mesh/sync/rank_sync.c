@@ -1,53 +1,81 @@
 /* rank_sync.c - see rank_sync.h. */
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/rank_workers.h"
 
 /* A node that joins is a member a moment before its records arrive. */
-#define JOIN_MS 5000u
+#define RECORDS_LATE_MS 5000u
+#define JOIN_PAUSE_MS   1000u /* between two searches for split workers */
 
-static void set_node(struct gv_rank_sync *sync, const char *node, bool is_on)
+static void set_node(struct gv_map *nodes, const char *node, bool is_member)
 {
-    if (is_on) {
-        enum gv_err ignored = gv_map_put(&sync->nodes, gv_slice_text(node), sync);
-        (void)ignored; /* Without memory, this node leaves the choice of ranks to engines. */
+    if (is_member) {
+        enum gv_err ignored = gv_map_put(nodes, gv_slice_text(node), nodes);
+        (void)ignored; /* Without memory, this node neither routes to ranks nor joins them. */
     } else {
-        (void)gv_map_take(&sync->nodes, gv_slice_text(node));
+        (void)gv_map_take(nodes, gv_slice_text(node));
     }
+}
+
+static bool has_node(const struct gv_map *nodes, const char *node)
+{
+    return gv_map_find(nodes, gv_slice_text(node)) != NULL;
 }
 
 void gv_mesh_on_rank_routing(struct gv_mesh *mesh, const char *node,
                              const struct gv_node_record *record)
 {
-    set_node(&mesh->rank_sync, node, record->rank_routing->is_on);
+    const Mesh__RankRouting *value = record->rank_routing;
+    set_node(&mesh->rank_sync.routing_nodes, node, value->is_on);
+    set_node(&mesh->rank_sync.whole_nodes, node, value->is_on || value->keeps_engines_whole);
 }
 
-static bool has_record(const struct gv_rank_sync *sync, const char *node)
+static void publish_options(struct gv_mesh *mesh, struct gv_now now)
 {
-    return gv_map_find(&sync->nodes, gv_slice_text(node)) != NULL;
+    const struct gv_rank_sync *sync = &mesh->rank_sync;
+    Mesh__RankRouting value = MESH__RANK_ROUTING__INIT;
+    value.is_on = gv_config_routes_to_ranks(mesh->options.config);
+    value.keeps_engines_whole = !mesh->options.config->dp_aware;
+    if (value.is_on != has_node(&sync->routing_nodes, mesh->node) ||
+        value.keeps_engines_whole != has_node(&sync->whole_nodes, mesh->node)) {
+        struct gv_node_record record = {
+            .kind = GV_KIND_RANK_ROUTING, .key = gv_slice_text(""), .rank_routing = &value};
+        gv_gossip_put_own(mesh->gossip, &record, now);
+        gv_mesh_on_rank_routing(mesh, mesh->node, &record);
+    }
+}
+
+/* A member without an address is an observer, which routes nothing. */
+static bool has_all_members(const struct gv_mesh *mesh, const struct gv_map *nodes)
+{
+    const struct gv_mesh_view *view = gv_view_last(mesh);
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        const struct gv_member *member = &view->members[i];
+        if (member->status <= GV_MEMBER_SUSPECT && member->gossip_addr.family != 0 &&
+            !has_node(nodes, member->name)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void gv_rank_sync_follow(struct gv_mesh *mesh, struct gv_now now)
 {
     struct gv_rank_sync *sync = &mesh->rank_sync;
-    if (gv_config_routes_to_ranks(mesh->options.config) && !has_record(sync, mesh->node)) {
-        Mesh__RankRouting value = MESH__RANK_ROUTING__INIT;
-        value.is_on = true;
-        struct gv_node_record record = {
-            .kind = GV_KIND_RANK_ROUTING, .key = gv_slice_text(""), .rank_routing = &value};
-        gv_gossip_put_own(mesh->gossip, &record, now);
-        set_node(sync, mesh->node, true);
+    if (mesh->enabled) {
+        publish_options(mesh, now);
     }
-    const struct gv_mesh_view *view = gv_view_last(mesh);
-    bool is_lacking = false;
-    for (uint32_t i = 0; i < view->member_count && !is_lacking; i++) {
-        const struct gv_member *member = &view->members[i];
-        is_lacking = member->status <= GV_MEMBER_SUSPECT && member->gossip_addr.family != 0 &&
-                     !has_record(sync, member->name);
+    if (now.now_ms >= sync->joins_at_ms && mesh->options.config != NULL &&
+        !mesh->options.config->dp_aware &&
+        (!mesh->enabled || (mesh->synced && has_all_members(mesh, &sync->whole_nodes)))) {
+        sync->joins_at_ms = now.now_ms + JOIN_PAUSE_MS;
+        gv_rank_workers_join(mesh);
     }
+    bool is_lacking = mesh->enabled && !has_all_members(mesh, &sync->routing_nodes);
     if (!is_lacking || sync->lacking_since_ms == 0) {
         sync->lacking_since_ms = is_lacking ? now.now_ms : 0;
     }
     gv_mutex_lock(&sync->lock);
-    sync->is_vetoed = is_lacking && now.now_ms >= sync->lacking_since_ms + JOIN_MS;
+    sync->is_vetoed = is_lacking && now.now_ms >= sync->lacking_since_ms + RECORDS_LATE_MS;
     gv_mutex_unlock(&sync->lock);
 }
 
@@ -64,11 +92,13 @@ void gv_rank_sync_init(struct gv_mesh *mesh)
     const uint64_t secret[2] = {mesh->boot_id, ~mesh->boot_id};
     gv_mutex_init(&mesh->rank_sync.lock);
     /* Gossip limits the number of members. */
-    gv_map_init(&mesh->rank_sync.nodes, GV_MEM_GOSSIP, SIZE_MAX, secret);
+    gv_map_init(&mesh->rank_sync.routing_nodes, GV_MEM_GOSSIP, SIZE_MAX, secret);
+    gv_map_init(&mesh->rank_sync.whole_nodes, GV_MEM_GOSSIP, SIZE_MAX, secret);
 }
 
 void gv_rank_sync_deinit(struct gv_mesh *mesh)
 {
     gv_mutex_deinit(&mesh->rank_sync.lock);
-    gv_map_deinit(&mesh->rank_sync.nodes);
+    gv_map_deinit(&mesh->rank_sync.routing_nodes);
+    gv_map_deinit(&mesh->rank_sync.whole_nodes);
 }

@@ -358,32 +358,6 @@ bool gv_mesh_has_unchecked_worker(struct gv_mesh *mesh)
 
 /* ---- turns at health checks ---- */
 
-void gv_remote_state_publish_digest(struct gv_mesh *mesh, const char *url)
-{
-    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
-    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(url));
-    Mesh__EngineDigest value = MESH__ENGINE_DIGEST__INIT;
-    value.digest = worker != NULL && !gv_mesh_is_removed(worker) ? gv_turns_digest(worker) : 0;
-    gv_registry_release(mesh->options.registry, view);
-    struct gv_node_record record = {
-        .kind = GV_KIND_ENGINE_DIGEST, .key = gv_slice_text(url), .engine_digest = &value};
-    gv_gossip_put_own(mesh->gossip, &record, gv_mesh_now());
-}
-
-void gv_mesh_on_engine_digest(struct gv_mesh *mesh, const char *node,
-                              const struct gv_node_record *record)
-{
-    (void)node;
-    uint32_t digest = record->engine_digest->digest;
-    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
-    const struct gv_worker *worker = gv_registry_find(view, record->key);
-    if (digest != 0 && worker != NULL && worker->state == GV_WORKER_READY &&
-        digest != gv_turns_digest(worker)) {
-        gv_load_suspect(mesh->options.load, worker->index);
-    }
-    gv_registry_release(mesh->options.registry, view);
-}
-
 /* A member without an address is an observer, which checks nothing. */
 void gv_remote_state_count_turns(struct gv_mesh *mesh)
 {

@@ -62,12 +62,12 @@ static void on_sweep_time(void *owner)
     struct gv_mesh *mesh = owner;
     sweep(mesh);
     gv_reclaim_look(mesh, gv_mesh_now());
+    gv_rank_sync_follow(mesh, gv_mesh_now());
     if (!mesh->enabled) {
         return;
     }
     gv_tries_suspend_withdrawals(mesh->options.tries, gv_gossip_lacks_a_list(mesh->gossip));
     gv_remote_state_count_turns(mesh);
-    gv_rank_sync_follow(mesh, gv_mesh_now());
     gv_publish_lost(mesh);
     gv_mesh_settle(mesh);
 }

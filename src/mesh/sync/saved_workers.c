@@ -41,7 +41,7 @@ static json_t *details_json(const Mesh__Worker *worker, const char *api_key)
         json_array_append_new(models, json_string(worker->models[i]));
     }
     return json_pack(
-        "{s:o, s:i, s:i, s:o*, s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:b, s:s*}", "models",
+        "{s:o, s:i, s:i, s:o*, s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:b, s:o*, s:s*}", "models",
         models, "bootstrap_port", worker->bootstrap_port, "priority", worker->priority, "cost",
         json_real(worker->cost), "capacity_tokens", (json_int_t)worker->capacity_tokens, "runtime",
         json_string(worker->runtime), "labels", json_string(worker->labels), "health_timeout_ms",
@@ -49,7 +49,8 @@ static json_t *details_json(const Mesh__Worker *worker, const char *api_key)
         (json_int_t)worker->health_interval_ms, "health_successes",
         (json_int_t)worker->health_successes, "health_failures",
         (json_int_t)worker->health_failures, "drain_settle_ms", (json_int_t)worker->drain_settle_ms,
-        "unprobed", (int)worker->unprobed, "api_key", api_key);
+        "unprobed", (int)worker->unprobed, "split", worker->is_split ? json_true() : NULL,
+        "api_key", api_key);
 }
 
 static int append_text(const char *text, size_t len, void *buf)
@@ -186,6 +187,7 @@ static void read_details(const json_t *json, char *models[GV_WORKER_MODELS_MAX],
     worker->health_failures = (uint32_t)number_of(json, "health_failures");
     worker->drain_settle_ms = (uint32_t)number_of(json, "drain_settle_ms");
     worker->unprobed = json_is_true(json_object_get(json, "unprobed"));
+    worker->is_split = json_is_true(json_object_get(json, "split"));
 }
 
 /* A version from a clock that was ahead must not outdate what is added from now on. */

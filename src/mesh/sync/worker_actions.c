@@ -20,7 +20,9 @@ static void remove_with_ranks(struct gv_mesh *mesh, const char *url)
     const struct gv_shared_record *record;
     bool is_configured = gv_listed_workers_is_configured(mesh, url);
     while ((record = gv_worker_records_next(mesh, url, at)) != NULL) {
-        is_configured |= is_from_flags(record);
+        /* A rank would return when its engine is next split. */
+        is_configured |=
+            is_from_flags(record) || (record->worker->is_split && strcmp(at, url) == 0);
     }
     if (is_configured) {
         gv_overrides_set(mesh, GV_KIND_REMOVAL, gv_slice_text(url), true);

@@ -176,6 +176,29 @@ static void begin_leave(struct gv_mesh *mesh, struct gv_slice url, struct record
     }
 }
 
+/* The key of a worker is known only at the node where it was given. So when any node splits an
+ * engine into its ranks, or joins them, this one passes the key on to the new workers. */
+static void inherit_key(const struct gv_mesh *mesh, const struct gv_shared_record *from,
+                        struct record *record)
+{
+    char url[GV_WORKER_URL_MAX], engine[GV_WORKER_URL_MAX], at[GV_WORKER_URL_MAX] = "";
+    (void)gv_slice_copy_text(from->key, url, sizeof url);
+    (void)gv_slice_copy_text(gv_worker_engine_url(url), engine, sizeof engine);
+    bool is_whole = strcmp(url, engine) == 0;
+    const struct gv_shared_record *other;
+    while ((is_whole || from->worker->is_split) && !record->is_ours &&
+           (other = gv_worker_records_next(mesh, engine, at)) != NULL) {
+        const struct record *its = gv_map_find(&mesh->worker_records.by_url, other->key);
+        if (its != NULL && its->alive && its->is_ours &&
+            (other->worker->is_split || strcmp(at, engine) == 0)) {
+            record->is_ours = true;
+            record->source = its->source;
+            memcpy(record->api_key, its->api_key, sizeof record->api_key);
+            record->node_key = its->node_key;
+        }
+    }
+}
+
 /* The new tombstone replaces `from`, and comes back to gv_mesh_on_worker(). */
 static void remove_again(struct gv_mesh *mesh, const struct gv_shared_record *from)
 {
@@ -208,6 +231,9 @@ void gv_mesh_on_worker(struct gv_mesh *mesh, const struct gv_shared_record *from
     }
     record->is_saved = from->worker->by_operator;
     if (!from->deleted) {
+        if (!record->alive && !record->is_ours) {
+            inherit_key(mesh, from, record);
+        }
         add_worker(mesh, from, record);
         record->alive = true;
         record->leaves_at_ms = 0;
@@ -347,6 +373,9 @@ static void write_record(struct gv_mesh *mesh, const struct gv_worker *worker, b
     Mesh__Worker value = MESH__WORKER__INIT;
     value.by_operator = worker->by_operator;
     value.listed_as = listed_as;
+    const struct gv_shared_record *own =
+        gv_gossip_find_worker(mesh->gossip, gv_slice_text(worker->url));
+    value.is_split = own != NULL && !own->deleted && own->worker->is_split;
     value.pool = (Mesh__Pool)worker->pool;
     value.models = (char **)(uintptr_t)worker->models; /* it is only read */
     value.n_models = is_learned ? 0 : worker->model_count;
@@ -412,6 +441,20 @@ void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker
         gv_worker_records_forget(mesh, worker->url);
     }
     write_record(mesh, worker, false, description);
+}
+
+bool gv_worker_records_copy(struct gv_mesh *mesh, const char *from, const char *url, bool is_split)
+{
+    if (gv_worker_records_is_removed(mesh, gv_slice_text(url))) {
+        gv_worker_records_forget(mesh, url);
+    }
+    const struct gv_shared_record *known = gv_gossip_find_worker(mesh->gossip, gv_slice_text(from));
+    GV_ASSERT(known != NULL && !known->deleted);
+    Mesh__Worker value = *known->worker;
+    value.is_split = is_split;
+    return put_record(mesh, &(struct gv_shared_record){.kind = GV_KIND_WORKER,
+                                                       .key = gv_slice_text(url),
+                                                       .worker = &value});
 }
 
 void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_deletion deletion)

@@ -133,6 +133,16 @@ static void find_addresses(struct gv_request *request, char own[GV_MOONCAKE_ADDR
     gv_pair_mooncake_address(host, port, of_decode);
 }
 
+/* The service counts the ranks of its host from 0, whatever the frontend does. -1: none was named.
+ */
+static int32_t find_local_rank(const struct gv_request *request, const struct gv_leg *leg)
+{
+    struct gv_cache_told cache =
+        gv_engine_cache_told(gv_load_cache(request->proxy->shared->load, gv_leg_target(leg)));
+    /* A rank that has had no health check yet is taken by its number. */
+    return gv_leg_rank(leg) < 0 || cache.rank_count == 0 ? gv_leg_rank(leg) : cache.local_rank;
+}
+
 bool gv_mooncake_ask(struct gv_request *request, const char *transfer_id,
                      struct gv_mooncake_query **holder, gv_mooncake_fn on_done)
 {
@@ -145,7 +155,7 @@ bool gv_mooncake_ask(struct gv_request *request, const char *transfer_id,
         query->request = request;
         query->transfer_id = transfer_id;
         query->on_done = on_done;
-        query->rank = gv_leg_rank(leg);
+        query->rank = find_local_rank(request, leg);
         struct gv_worker service = {.index = leg->worker, .engine = leg->worker};
         find_addresses(request, service.url, query->address);
         err = gv_http_client_call(mooncake->client, &(struct gv_http_call_request){

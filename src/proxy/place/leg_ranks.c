@@ -3,6 +3,7 @@
 
 #include "grapevine/api/steering.h"
 #include "grapevine/http/splice.h"
+#include "grapevine/routing/health/outlier.h"
 
 struct gv_rank_terms gv_rank_terms_read(enum gv_api api, struct gv_slice header,
                                         struct gv_slice body)
@@ -44,11 +45,11 @@ struct gv_rank_terms gv_rank_terms_of(struct gv_request *request)
                                        : (struct gv_rank_terms){.api = 0};
         placing->has_rank_terms = true;
     }
-    return placing->rank_terms;
+    return placing->omits_ranks ? (struct gv_rank_terms){.api = 0} : placing->rank_terms;
 }
 
 void gv_leg_ranks_give_up(struct gv_request *request, const struct gv_leg *leg)
 {
-    gv_load_suspect(request->proxy->shared->load, leg->worker);
-    request->placing.rank_terms.api = 0;
+    (void)gv_outlier_request_probe(request->proxy->shared->load, gv_leg_target(leg));
+    request->placing.omits_ranks = true;
 }

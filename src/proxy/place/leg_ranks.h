@@ -2,9 +2,10 @@
  * leg_ranks.h - the data-parallel rank of a request: the one that its client names, and the one
  * that a leg is sent to.
  *
- * An engine may restart with fewer ranks before a health check sees it. It then rejects the rank
- * that the node has chosen. That is the fault of neither client nor engine, so the request is
- * retried, also at the same worker, and leaves the choice to the engine.
+ * An engine may lose or retire a rank, or restart with fewer. It then refuses the rank that the
+ * node has chosen. That is the fault of neither client nor engine, so the request is retried, also
+ * at the same worker, and leaves the choice to the engine. The refused attempt counts against no
+ * limit.
  *
  * One thread.
  */
@@ -34,6 +35,9 @@ struct gv_rank_terms gv_rank_terms_of(struct gv_request *request);
 /** The rank that the leg is sent to; -1: the engine chooses. */
 static inline int32_t gv_leg_rank(const struct gv_leg *leg)
 {
+    if (leg->omits_rank) {
+        return -1;
+    }
     return leg->reservation.has_rank ? (int32_t)leg->reservation.rank : leg->endpoint->uri.dp_rank;
 }
 
@@ -43,11 +47,18 @@ static inline uint32_t gv_leg_target(const struct gv_leg *leg)
     return leg->reservation.has_rank ? leg->reservation.decision.worker : leg->worker;
 }
 
+/** Does the leg name a rank that the node has chosen, rather than the client? */
+static inline bool gv_leg_has_chosen_rank(const struct gv_request *request,
+                                          const struct gv_leg *leg)
+{
+    return gv_leg_rank(leg) >= 0 &&
+           !(leg->reservation.has_rank && request->placing.rank_terms.is_named);
+}
+
 /** Has the engine rejected a rank that the node has chosen? */
 static inline bool gv_leg_lacks_rank(const struct gv_request *request, const struct gv_leg *leg)
 {
-    return leg->reader.verdict.kind == GV_VERDICT_NO_RANK && leg->reservation.has_rank &&
-           !request->placing.rank_terms.is_named;
+    return leg->reader.verdict.kind == GV_VERDICT_NO_RANK && gv_leg_has_chosen_rank(request, leg);
 }
 
 /** May that be why the leg has ended for `cause`? vLLM tears a stream of Responses whose rank it
@@ -56,12 +67,11 @@ static inline bool gv_leg_may_lack_rank(const struct gv_request *request, const 
                                         enum gv_cause cause)
 {
     return cause == GV_CAUSE_CLOSED && leg->head_at_ms > 0 && !leg->reader.has_output &&
-           leg->reservation.has_rank && leg->reservation.rank > 0 &&
-           request->placing.rank_terms.api == GV_RANK_API_RESPONSES &&
-           !request->placing.rank_terms.is_named;
+           gv_leg_has_chosen_rank(request, leg) &&
+           gv_api_get(request->client->api)->rank_api == GV_RANK_API_RESPONSES;
 }
 
-/** That has happened: have the engine checked, and name no rank in further attempts. */
+/** That has happened: have the rank checked, and name no rank in further attempts. */
 void gv_leg_ranks_give_up(struct gv_request *request, const struct gv_leg *leg);
 
 #endif

@@ -368,6 +368,7 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
     log_turn(pick.worker->url, pick.turn);
     choice->workers[query->leg] = pick.worker;
     leg->worker = pick.worker->index;
+    leg->omits_rank = request->placing.omits_ranks;
     leg->kind = gv_engine_find(pick.worker->runtime);
     gv_leg_forget_answer(leg);
     gv_sending_reset(leg);

@@ -402,6 +402,7 @@ static void plan_work(struct gv_plan *plan, const struct gv_registry_view *view,
     uint64_t bytes =
         size->input.text_bytes + size->input.tokens * (uint64_t)GV_LOAD_BYTES_PER_TOKEN;
     plan->batch_size = prompt->batch_size;
+    plan->has_several_prompts = size->prompt_count > 1;
     plan->text_bytes = prompt->canonical.len;
     plan->salt_bytes = prompt->ends.salt;
     /* Few requests ask for samples, and only those need a pass over all workers. */

@@ -3,6 +3,9 @@
 
 #include "grapevine/engines/end_check.h"
 #include "grapevine/engines/engine.h"
+#include "grapevine/http/splice.h"
+#include "grapevine/routing/health/outlier.h"
+#include "proxy/place/leg_ranks.h"
 
 #define ANSWER_BYTES 1024u /* only the status counts */
 
@@ -13,8 +16,10 @@ struct gv_abort_check {
     gv_abort_check_fn on_done;
     struct gv_end_check end;
     uint32_t leg;
-    uint32_t hangup_count; /* endpoint->hangup_count when the check began */
-    bool is_pausing;       /* the next request to the engine waits for the next tick */
+    uint32_t hangup_count;   /* endpoint->hangup_count when the check began */
+    bool is_pausing;         /* the check goes on at the next tick */
+    uint32_t ticket;         /* for a probe of the leg's rank; see outlier.h */
+    uint64_t probe_until_ms; /* 0: the check is not about the rank */
 };
 
 static const struct gv_worker *worker_of(struct gv_request *request, uint32_t i)
@@ -113,11 +118,6 @@ static void on_abort_answer(void *owner, const struct gv_http_call_response *res
 static bool check_abort(struct gv_request *request, uint32_t i, gv_abort_check_fn on_done)
 {
     struct gv_leg *leg = &request->legs[i];
-    const struct gv_worker *worker = worker_of(request, i);
-    if (worker == NULL || worker->state == GV_WORKER_DRAINING) {
-        note_shutdown(leg); /* the worker is leaving, so the request moves whoever has aborted it */
-        return false;
-    }
     const struct gv_http_call_request call = {.method = "GET",
                                               .path = leg->kind->abort_check_path,
                                               .body_max_bytes = ANSWER_BYTES,
@@ -127,6 +127,47 @@ static bool check_abort(struct gv_request *request, uint32_t i, gv_abort_check_f
         note_shutdown(leg);
     }
     return gv_abort_check_is_running(leg);
+}
+
+/* ---- an abort that may mean a lost rank ---- */
+
+static bool may_hide_lost_rank(struct gv_request *request, const struct gv_leg *leg)
+{
+    if (!leg->kind->aborts_at_lost_rank || !gv_leg_has_chosen_rank(request, leg) ||
+        leg->reader.has_output || gv_api_get(request->client->api)->explains_aborts) {
+        return false;
+    }
+    struct gv_slice usage;
+    return leg->reader.form == GV_ANSWER_STREAM ||
+           !gv_splice_find_set(gv_buf_slice(&leg->reader.held), "usage", &usage) ||
+           gv_splice_number(usage, "completion_tokens", 0) == 0;
+}
+
+/* Returns whether the leg's verdict is final. */
+static bool judge_rank(struct gv_abort_check *check)
+{
+    const struct gv_load_table *load = check->request->proxy->shared->load;
+    struct gv_leg *leg = &check->request->legs[check->leg];
+    bool is_settled = gv_outlier_is_probed(load, gv_leg_target(leg), check->ticket);
+    if (gv_outlier_get(load, gv_leg_target(leg)).is_lost) {
+        leg->reader.verdict = (struct gv_verdict){GV_VERDICT_NO_RANK, 400};
+        return true;
+    }
+    return is_settled || gv_request_now_ms(check->request) >= check->probe_until_ms;
+}
+
+static bool check_rank(struct gv_request *request, uint32_t i, gv_abort_check_fn on_done)
+{
+    struct gv_abort_check *check =
+        worker_of(request, i)->health.is_off ? NULL : open_check(request, i, on_done);
+    if (check == NULL) {
+        return false;
+    }
+    check->ticket =
+        gv_outlier_request_probe(request->proxy->shared->load, gv_leg_target(&request->legs[i]));
+    check->probe_until_ms = gv_request_now_ms(request) + GV_ABORT_CHECK_MS;
+    check->is_pausing = !judge_rank(check);
+    return check->is_pausing;
 }
 
 /* ---- an end that may be a hidden abort; it counts as normal if no check can be sent ---- */
@@ -169,7 +210,17 @@ bool gv_abort_check_start(struct gv_request *request, uint32_t i, gv_abort_check
     if (reader->is_end_unconfirmed) {
         return check_end(request, i, on_done);
     }
-    return reader->verdict.kind == GV_VERDICT_ABORTED && check_abort(request, i, on_done);
+    if (reader->verdict.kind != GV_VERDICT_ABORTED) {
+        return false;
+    }
+    const struct gv_worker *worker = worker_of(request, i);
+    if (worker == NULL || worker->state == GV_WORKER_DRAINING) {
+        /* The worker is leaving, so the request moves whoever has aborted it. */
+        note_shutdown(&request->legs[i]);
+        return false;
+    }
+    return may_hide_lost_rank(request, &request->legs[i]) ? check_rank(request, i, on_done)
+                                                          : check_abort(request, i, on_done);
 }
 
 bool gv_abort_check_is_running(const struct gv_leg *leg)
@@ -181,11 +232,13 @@ bool gv_abort_check_is_running(const struct gv_leg *leg)
 void gv_abort_check_tick(struct gv_leg *leg)
 {
     struct gv_abort_check *check = leg->abort_check;
-    if (check != NULL && check->is_pausing) {
-        check->is_pausing = false;
-        if (!ask(check, gv_end_check_question(&check->end), on_end_answer)) {
-            conclude(check, false);
-        }
+    if (check == NULL || !check->is_pausing || (check->probe_until_ms != 0 && !judge_rank(check))) {
+        return;
+    }
+    check->is_pausing = false;
+    if (check->probe_until_ms != 0 ||
+        !ask(check, gv_end_check_question(&check->end), on_end_answer)) {
+        conclude(check, false);
     }
 }
 

@@ -9,6 +9,9 @@
  * In the Responses API, vLLM even reports an aborted answer as complete. There the end of every
  * answer is held back until the requests of end_check.h have shown whether it is a normal end.
  *
+ * SGLang aborts a request for a data-parallel rank that it has lost, and most APIs do not show the
+ * reason. So an abort without output is held back until the health check has asked that rank.
+ *
  * If the engine has been restarted since it got the request, that counts as a shutdown, whatever
  * its new process answers. One thread.
  */
@@ -18,7 +21,8 @@
 #include "proxy/request/request_internal.h"
 
 /* Limit of responses, in ms: The time for which an abort is held while its engine is asked whether
- * it shuts down. Beyond: It counts as a shutdown, and another worker takes over. */
+ * it shuts down or has lost a rank. Beyond: The first counts as a shutdown, and another worker
+ * takes over. In the second case, the client gets the abort. */
 #define GV_ABORT_CHECK_MS 10000u /* the engine may first have to finish a step of its model */
 
 typedef void (*gv_abort_check_fn)(struct gv_request *request, uint32_t i);

@@ -8,6 +8,7 @@
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/place/deferral.h"
+#include "proxy/place/leg_ranks.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
 #include "proxy/relay/provider_answer.h"
@@ -201,6 +202,10 @@ static void take_held(struct gv_request *request, uint32_t i)
     gv_mask(&leg->reader.held, gv_slice_text(gv_leg_key(request, leg)));
     if (leg->answer.is_of_provider && gv_provider_answer_judge(request, leg)) {
         fail_leg(request, i, GV_CAUSE_KEY);
+        return;
+    }
+    if (!leg->has_head && gv_leg_lacks_rank(request, leg)) {
+        fail_leg(request, i, GV_CAUSE_STATUS); /* this error is never the client's */
         return;
     }
     if (leg->reader.verdict.kind == GV_VERDICT_NOT_FOUND &&

@@ -48,6 +48,7 @@ struct gv_leg {
     struct gv_endpoint *endpoint; /* borrowed; NULL when this attempt has no such leg */
     const struct gv_engine *kind; /* static; kept here, since the registry may forget the worker */
     struct gv_reservation reservation;
+    bool omits_rank; /* it names no data-parallel rank, although its worker may be one */
     /* Owner: send/ */
     struct gv_upstream upstream;
     struct gv_buf head;     /* owned: the head of the upstream request */
@@ -170,6 +171,7 @@ struct gv_placing {
     struct gv_timer *timer; /* owned: wakes the request; NULL until it is needed */
     uint64_t decided_us;    /* when the first search for workers ended; 0: there was none */
     bool has_panicked;      /* an unhealthy worker was tried */
+    bool omits_ranks;       /* an engine has refused the data-parallel rank that the node chose */
     bool has_rank_terms;    /* they are read only once some worker has ranks */
     struct gv_rank_terms rank_terms;
 };

@@ -49,6 +49,12 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
         /* The engine may still be computing. */
         gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
     }
+    bool may_lack_rank = gv_leg_may_lack_rank(request, leg, cause);
+    if (may_lack_rank || gv_leg_lacks_rank(request, leg)) {
+        gv_leg_ranks_give_up(request, leg);
+        gv_leg_report(request, leg, GV_BREAKER_NEUTRAL);
+        event.is_free = true;
+    }
     gv_leg_failure_report(request, i, cause); /* before gv_leg_release() reports by the status */
     if (cause == GV_CAUSE_TIMEOUT) {
         gv_blast_radius_note_timeout(request, i);
@@ -59,9 +65,8 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
     }
     gv_broken_answer_find_worker(request, gv_leg_exclusion(request, leg, cause), &event);
     /* The engine may as well have crashed, so it is only the last resort. */
-    if (!event.has_another && gv_leg_may_lack_rank(request, leg, cause)) {
+    if (!event.has_another && may_lack_rank) {
         gv_leg_assume_missing_rank(leg);
-        gv_leg_ranks_give_up(request, leg);
         gv_broken_answer_find_worker(request, leg->worker, &event);
     }
     return event;
@@ -147,9 +152,6 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
             gv_activity_note(activity, GV_ACTIVITY_REFUSED_MODEL, leg->endpoint->engine,
                              gv_request_now_ms(request));
         }
-    } else if (gv_leg_lacks_rank(request, leg)) {
-        gv_leg_ranks_give_up(request, leg);
-        event->is_unfit = true;
     } else if (verdict.kind == GV_VERDICT_TOO_LONG && is_for_model && worker != NULL) {
         event->is_unfit = true;
         gv_plan_need_longer_context(&request->plan, worker);

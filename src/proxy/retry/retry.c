@@ -406,6 +406,10 @@ static void on_failed(struct gv_retry *retry, const struct gv_retry_event *event
         end_buffering(retry, event, false, now_ms, effects); /* its status was reported already */
         return;
     }
+    if (event->is_free && !retry->is_free) {
+        retry->is_free = true;
+        retry->past_count += 1;
+    }
     report_failure(retry, event->leg, event->cause, effects);
     retry->crash_count += gv_retry_is_crash(event) ? 1 : 0;
     if (gv_retry_is_answering(retry) && event->leg != retry->answer_leg) {

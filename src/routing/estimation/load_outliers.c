@@ -30,6 +30,28 @@ bool gv_outlier_take_tokens(struct gv_load_table *table, uint32_t worker)
     return *has_tokens && atomic_exchange(has_tokens, false);
 }
 
+uint32_t gv_outlier_request_probe(struct gv_load_table *table, uint32_t rank)
+{
+    return atomic_fetch_add(&cell_at(table, rank)->ticket, 1) + 1;
+}
+
+uint32_t gv_outlier_last_probe_ticket(const struct gv_load_table *table, uint32_t rank)
+{
+    GV_ASSERT(rank < GV_WORKERS_MAX);
+    return table->cells[rank].ticket;
+}
+
+void gv_outlier_finish_probe(struct gv_load_table *table, uint32_t rank, uint32_t ticket)
+{
+    cell_at(table, rank)->probed_ticket = ticket;
+}
+
+bool gv_outlier_is_probed(const struct gv_load_table *table, uint32_t rank, uint32_t ticket)
+{
+    GV_ASSERT(rank < GV_WORKERS_MAX);
+    return table->cells[rank].probed_ticket - ticket <= INT32_MAX;
+}
+
 void gv_outlier_get_responses(struct gv_load_table *table, uint32_t worker,
                               struct gv_service_sums *sums)
 {

@@ -80,6 +80,7 @@ struct cell {
     GV_PUBLISHED(struct gv_service_sums) responses; /* the sums of all nodes */
     GV_PUBLISHED(struct gv_outlier) outlier;
     _Atomic bool has_tokens;
+    _Atomic uint32_t ticket, probed_ticket; /* both wrap around */
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
     _Atomic uint64_t answer_count;  /* answers since `sums` were last halved */

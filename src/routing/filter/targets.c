@@ -1,6 +1,7 @@
 /* targets.c - see targets.h. */
 #include "routing/filter/targets.h"
 
+#include "grapevine/routing/estimation/batch_limit.h"
 #include "grapevine/routing/health/outlier.h"
 
 static bool is_open(const struct gv_eligibility *search, const struct gv_worker *rank)
@@ -28,6 +29,21 @@ static const struct gv_worker *find_holder(const struct gv_eligibility *search,
     return rank != NULL && is_open(search, rank) ? rank : NULL;
 }
 
+/* An engine spreads the prompts of a batch over its ranks, while a node can name only one rank for
+ * all. The samples of one prompt share its KV cache, so they stay together if a rank can run them
+ * at once. */
+static bool fits_one_rank(const struct gv_eligibility *search, const struct gv_worker *worker)
+{
+    const struct gv_plan *plan = search->query->plan;
+    if (search->query->ranks.is_named || plan->extra_sequences == 0) {
+        return true;
+    }
+    return !plan->has_several_prompts &&
+           plan->extra_sequences <
+               gv_batch_limit_of(search->placement->load, gv_worker_first_target(worker)->index)
+                   .requests;
+}
+
 /* The workers move to the end of the array first, from where their targets cannot overwrite them:
  * a worker is only expanded if there is room. Ranks have indexes, so there nearly always is. */
 uint32_t gv_targets_expand(const struct gv_eligibility *search, uint32_t count)
@@ -46,11 +62,13 @@ uint32_t gv_targets_expand(const struct gv_eligibility *search, uint32_t count)
     uint32_t kept = 0;
     for (uint32_t i = end - count; i < end; i++) {
         const struct gv_worker *worker = eligible[i];
-        bool expands = (worker->rank_apis & api) != 0 && kept + worker->rank_count <= i + 1;
+        bool expands = (worker->rank_apis & api) != 0 && kept + worker->rank_count <= i + 1 &&
+                       fits_one_rank(search, worker);
         const struct gv_worker *holder = find_holder(search, worker);
         uint32_t first = kept;
         for (uint32_t rank = 0; expands && rank < worker->rank_count; rank++) {
-            if (holder != NULL ? holder->rank == rank : is_open(search, &worker->ranks[rank])) {
+            if (holder != NULL ? holder == &worker->ranks[rank]
+                               : is_open(search, &worker->ranks[rank])) {
                 eligible[kept++] = &worker->ranks[rank];
             }
         }

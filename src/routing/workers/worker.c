@@ -70,14 +70,28 @@ const char *gv_worker_source_name(enum gv_worker_source source)
     return source_names[source];
 }
 
+static const struct {
+    const char *name, *reason;
+} rank_routings[GV_RANK_ROUTING_COUNT] = {
+    [GV_RANK_ROUTING_NONE] = {"none", "the node cannot address them"},
+    [GV_RANK_ROUTING_ON] = {"on", "the node chooses among them"},
+    [GV_RANK_ROUTING_OFF] = {"off", "the node has --rank-routing off"},
+    [GV_RANK_ROUTING_POLICY] = {"policy", "the policy of its pool does not look at prompts"},
+    [GV_RANK_ROUTING_CLUSTER] = {"cluster", "another node does not route to ranks"},
+    [GV_RANK_ROUTING_IGNORED] = {"ignored",
+                                 "the engine, or a proxy in front of it, ignores the choice"},
+    [GV_RANK_ROUTING_LIMIT] = {"limit", "it has more ranks than a node tells apart"}};
+
 const char *gv_rank_routing_name(enum gv_rank_routing routing)
 {
-    static const char *const names[GV_RANK_ROUTING_COUNT] = {
-        [GV_RANK_ROUTING_NONE] = "none",       [GV_RANK_ROUTING_ON] = "on",
-        [GV_RANK_ROUTING_OFF] = "off",         [GV_RANK_ROUTING_POLICY] = "policy",
-        [GV_RANK_ROUTING_CLUSTER] = "cluster", [GV_RANK_ROUTING_IGNORED] = "ignored"};
     GV_ASSERT(routing < GV_RANK_ROUTING_COUNT);
-    return names[routing];
+    return rank_routings[routing].name;
+}
+
+const char *gv_rank_routing_reason(enum gv_rank_routing routing)
+{
+    GV_ASSERT(routing < GV_RANK_ROUTING_COUNT);
+    return rank_routings[routing].reason;
 }
 
 void gv_worker_blank(struct gv_worker *worker)

@@ -13,11 +13,11 @@ static const json_t *ranks_of(const json_t *worker)
     return json_object_get(json_object_get(worker, "data_parallel"), "ranks");
 }
 
-size_t worker_ranks_count_frozen(const json_t *worker)
+size_t worker_ranks_count(const json_t *worker, const char *flag)
 {
     size_t count = 0;
     for (size_t i = 0; i < json_array_size(ranks_of(worker)); i++) {
-        count += flag_of(json_array_get(ranks_of(worker), i), "frozen");
+        count += flag_of(json_array_get(ranks_of(worker), i), flag);
     }
     return count;
 }
@@ -45,7 +45,9 @@ static void add_rank(struct table *table, const json_t *worker, const json_t *ra
     const json_t *engine = json_object_get(rank, "engine");
     table_text(table, text_of(worker, "url"));
     table_number(table, number_of(rank, "dp_rank"));
-    table_text(table, flag_of(rank, "frozen") ? "frozen" : text_of(worker, "status"));
+    table_text(table, flag_of(rank, "lost")     ? "lost"
+                      : flag_of(rank, "frozen") ? "frozen"
+                                                : text_of(worker, "status"));
     table_number(table, number_of(rank, "in_flight"));
     table_bytes(table, number_of(rank, "queued_bytes"));
     add_reported(table, engine, "running");

@@ -4,8 +4,8 @@
 
 #include "vinectl/vinectl.h"
 
-/** How many ranks of this element of /grapevine/v1/workers are frozen. */
-size_t worker_ranks_count_frozen(const json_t *worker);
+/** How many ranks of this element of /grapevine/v1/workers have `flag`, as "frozen". */
+size_t worker_ranks_count(const json_t *worker, const char *flag);
 
 /** Print a table of the ranks of these `workers`, and why those of an engine are not used. Nothing
  * is printed if no engine has ranks. */

@@ -160,15 +160,16 @@ static void add_reason_column(struct table *table, const json_t *worker, bool is
     char text[80];
     double slowness = json_number_value(json_object_get(worker, "slow_ratio"));
     const char *reason = text_of(worker, "reason");
+    const char *rank_fault = worker_ranks_count(worker, "lost") > 0 ? "lost" : "frozen";
     if (is_ready && slowness > 1) {
         snprintf(text, sizeof text,
                  "slow: %.3g times as long as its peers, so it gets fewer requests", slowness);
         reason = text;
     } else if (reason[0] == '\0' && flag_of(worker, "frozen")) {
         reason = "frozen, but no other worker can take its requests";
-    } else if (reason[0] == '\0' && worker_ranks_count_frozen(worker) > 0) {
-        snprintf(text, sizeof text, "%zu of its ranks frozen; -o wide lists them",
-                 worker_ranks_count_frozen(worker));
+    } else if (reason[0] == '\0' && worker_ranks_count(worker, rank_fault) > 0) {
+        snprintf(text, sizeof text, "%zu of its ranks %s; -o wide lists them",
+                 worker_ranks_count(worker, rank_fault), rank_fault);
         reason = text;
     } else if (reason[0] == '\0' && number_of(worker, "stalled_s") > 0) {
         snprintf(text, sizeof text, "stalled for about %llu s, and has recovered",

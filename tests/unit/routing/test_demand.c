@@ -199,7 +199,8 @@ static uint32_t add_with_ranks(uint32_t count, uint32_t *ranks)
                                           .is_sized = true};
     uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
     CU_ASSERT_EQUAL(gv_registry_set_ranks(sources.registry, gv_slice_text("http://e0:1"),
-                                          GV_RANK_ROUTING_ON, count, 1),
+                                          GV_RANK_ROUTING_ON,
+                                          (struct gv_rank_numbers){.count = count}, 1),
                     GV_OK);
     const struct gv_registry_view *view = gv_registry_acquire(sources.registry);
     for (uint32_t i = 0; i < count; i++) {

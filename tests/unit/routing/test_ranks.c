@@ -18,7 +18,8 @@ static void renew_view(void)
 static enum gv_err set_ranks(const char *url, uint32_t count)
 {
     return gv_registry_set_ranks(node.placement.registry, gv_slice_text(url),
-                                 count > 0 ? GV_RANK_ROUTING_ON : GV_RANK_ROUTING_NONE, count, API);
+                                 count > 0 ? GV_RANK_ROUTING_ON : GV_RANK_ROUTING_NONE,
+                                 (struct gv_rank_numbers){.count = count}, API);
 }
 
 /* Worker i has counts[i] ranks. */

@@ -144,7 +144,8 @@ static void ranks_give_way_until_all_places_are_taken_by_workers(void)
     for (uint32_t i = 0; i < 256; i++) {
         struct gv_worker worker = worker_of(i);
         enum gv_err err =
-            gv_registry_set_ranks(registry, gv_slice_text(worker.url), GV_RANK_ROUTING_ON, 64, 1);
+            gv_registry_set_ranks(registry, gv_slice_text(worker.url), GV_RANK_ROUTING_ON,
+                                  (struct gv_rank_numbers){.count = 64}, 1);
         CU_ASSERT_EQUAL(err,
                         (i < (GV_WORKERS_MAX - GV_RANK_RESERVE - 256) / 64 ? GV_OK : GV_EFULL));
     }

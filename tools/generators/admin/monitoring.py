@@ -69,9 +69,9 @@ FINDING = record(
     "Something that is wrong, who causes it, and what to do.",
     level=LEVEL,
     kind=word(
-        "alone, assumed, clock, discovery, engine_flag, failures, frozen_rank, frozen_worker, incomplete, misses, "
-        "model, node, node_alarm, options, partition, provider, ranks, rejections, report, saturation, slow_worker, "
-        "stalled_worker, state, ttft_target, unserved, version, waits, waste, worker, worker_errors"
+        "alone, assumed, clock, discovery, engine_flag, failures, frozen_rank, frozen_worker, incomplete, lost_rank, "
+        "misses, model, node, node_alarm, options, partition, provider, ranks, rejections, report, saturation, "
+        "slow_worker, stalled_worker, state, ttft_target, unserved, version, waits, waste, worker, worker_errors"
     ),
     title=text(),
     evidence=Maybe(text()),

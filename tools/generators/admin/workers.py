@@ -186,7 +186,7 @@ DATA_PARALLEL = record(
     """Of an engine with data-parallel ranks, unless these are workers of their own. The worker's other members
     describe the whole engine.""",
     size=integer("The number of its ranks."),
-    routing=word("on, off, policy, cluster, ignored", "Whether this node chooses among them, or why not."),
+    routing=word("on, off, policy, cluster, ignored, limit", "Whether this node chooses among them, or why not."),
     reason=text("The same in words."),
     ignored_apis=array(
         word("chat, completions, responses, messages"), "Those in which the engine is known to ignore the choice."
@@ -195,6 +195,7 @@ DATA_PARALLEL = record(
         record(
             dp_rank=integer("Its number."),
             frozen=flag("It computes nothing, so the other ranks get its requests."),
+            lost=flag("Its engine refuses requests for it, so the other ranks get them."),
             **{name: ROUTING[name] for name in OF_RANK.split()},
             **WORKING_SET,
         ),

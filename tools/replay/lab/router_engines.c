@@ -95,7 +95,8 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     uint32_t rank_count = router->grapevine->rank_count;
     return gv_registry_put(router->placement.registry, &worker) == GV_OK &&
            (rank_count == 0 ||
-            gv_registry_set_ranks(router->placement.registry, url, GV_RANK_ROUTING_ON, rank_count,
+            gv_registry_set_ranks(router->placement.registry, url, GV_RANK_ROUTING_ON,
+                                  (struct gv_rank_numbers){.count = rank_count},
                                   RANK_API) == GV_OK);
 }
 

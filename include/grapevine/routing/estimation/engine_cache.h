@@ -39,6 +39,7 @@ struct gv_cache_told {
     bool may_drop_block;
     uint32_t rank_count;     /* data-parallel ranks that the worker stands for; 0 counts as 1 */
     uint16_t first_rank;     /* of its host, if the engine spans several */
+    uint16_t local_rank;     /* of a rank: its place among those at its address */
     uint16_t bootstrap_port; /* where decode workers fetch the KV cache; 0: not reported */
     /* A decode worker reports that prefix caching is off. It is not set for other workers, which
      * may still cache through a KV connector. */

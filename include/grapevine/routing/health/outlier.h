@@ -20,7 +20,8 @@ struct gv_service_sums;
 
 struct gv_outlier {
     bool is_frozen;
-    bool is_ejected; /* it is frozen, and another worker takes its requests */
+    bool is_lost;    /* it is a data-parallel rank for which its engine refuses requests */
+    bool is_ejected; /* it is lost, or it is frozen and another worker takes its requests */
     /* Nothing but a stall speaks against it. Even while it is not ready, it gets the requests that
      * no other worker can serve (placement.h). */
     bool is_last_resort;
@@ -35,6 +36,14 @@ void gv_outlier_set(struct gv_load_table *table, uint32_t worker, struct gv_outl
 void gv_outlier_note_tokens(struct gv_load_table *table, uint32_t worker);
 /** Has that happened since the last call? */
 bool gv_outlier_take_tokens(struct gv_load_table *table, uint32_t worker);
+
+/** Ask the health check to find out whether the rank with this index is lost. Returns a ticket for
+ * gv_outlier_is_probed(). Any thread. */
+uint32_t gv_outlier_request_probe(struct gv_load_table *table, uint32_t rank);
+uint32_t gv_outlier_last_probe_ticket(const struct gv_load_table *table, uint32_t rank);
+/** Record that the rank's `is_lost` is from a probe that was sent after `ticket` was issued. */
+void gv_outlier_finish_probe(struct gv_load_table *table, uint32_t rank, uint32_t ticket);
+bool gv_outlier_is_probed(const struct gv_load_table *table, uint32_t rank, uint32_t ticket);
 
 /** The sums over the worker's responses at all nodes. The estimator sets them. */
 void gv_outlier_get_responses(struct gv_load_table *table, uint32_t worker,

@@ -86,6 +86,7 @@ struct gv_plan {
     bool ends_round;  /* the chat template may now render earlier answers differently */
     bool omits_media; /* it names media that only the engines of earlier turns have */
     bool records;     /* the engine will keep the KV cache of this prompt */
+    bool has_several_prompts; /* and not only several samples of one */
     uint32_t batch_size;      /* 0: a single prompt */
     uint32_t extra_sequences; /* that the engine runs for it, beyond the first */
     uint64_t extra_bytes;     /* of a batch's other prompts, which count as uncached */

@@ -142,12 +142,12 @@ GV_MUST_USE enum gv_err gv_registry_set_metadata(struct gv_registry *registry, s
 GV_MUST_USE enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slice url,
                                                 uint32_t context_tokens);
 
-/** Set a worker's `rank_routing` and `rank_apis`, and give it `count` ranks, which is 0 unless the
- * routing is ON. After an error it has none. Errors: GV_ENOTFOUND, GV_ENOMEM; GV_EFULL there are
- * too few indexes; GV_ETOOBIG the URL has no room for a rank. */
+/** Set a worker's `rank_routing` and `rank_apis`, and give it ranks with these `numbers`, or none
+ * unless the routing is ON. After an error it has none. Errors: GV_ENOTFOUND, GV_ENOMEM; GV_EFULL
+ * there are too few indexes; GV_ETOOBIG the URL has no room for a rank. */
 GV_MUST_USE enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice url,
-                                              enum gv_rank_routing routing, uint32_t count,
-                                              uint32_t apis);
+                                              enum gv_rank_routing routing,
+                                              struct gv_rank_numbers numbers, uint32_t apis);
 
 /** Set a worker's `alias_count` and `first_adapter`. Errors: GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_classify_models(struct gv_registry *registry,

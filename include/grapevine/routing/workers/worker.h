@@ -91,8 +91,24 @@ enum gv_rank_routing {
     GV_RANK_ROUTING_POLICY,  /* the policy of its pool does not look at prompts */
     GV_RANK_ROUTING_CLUSTER, /* another node does not route to ranks */
     GV_RANK_ROUTING_IGNORED, /* the engine, or a proxy in front of it, ignores the choice */
+    GV_RANK_ROUTING_LIMIT,   /* the engine has more ranks than a node tells apart */
     GV_RANK_ROUTING_COUNT
 };
+
+/* The consecutive numbers by which requests name the data-parallel ranks at one address. */
+struct gv_rank_numbers {
+    uint32_t first, count;
+};
+
+static inline bool gv_rank_numbers_have(struct gv_rank_numbers numbers, uint32_t rank)
+{
+    return rank >= numbers.first && rank - numbers.first < numbers.count;
+}
+
+static inline bool gv_rank_numbers_are_equal(struct gv_rank_numbers a, struct gv_rank_numbers b)
+{
+    return a.first == b.first && a.count == b.count;
+}
 
 struct gv_provider_model;
 
@@ -115,10 +131,10 @@ struct gv_worker {
     const struct gv_provider_model *provider; /* borrowed; NULL: an engine. See providers.h. */
     const struct gv_worker *ranks;            /* borrowed, as `models` */
     enum gv_rank_routing rank_routing;
-    uint32_t rank_apis; /* in which its engine takes the choice of a rank; see gv_rank_api */
-    bool is_rank;       /* it is number `rank` of the `ranks` of the worker with index `engine` */
-    uint32_t rank;
-    uint32_t alias_count;   /* so many of the models after the first are other names for it */
+    uint32_t rank_apis;   /* in which its engine takes the choice of a rank; see gv_rank_api */
+    bool is_rank;         /* it is one of the `ranks` of the worker with index `engine` */
+    uint32_t rank;        /* its number in requests; in a worker with `ranks`, that of the first */
+    uint32_t alias_count; /* so many of the models after the first are other names for it */
     uint32_t first_adapter; /* the models from this one on, counted from 1, are LoRA adapters; 0:
                                its engine lists none of them as such */
     enum gv_worker_source source;
@@ -169,7 +185,7 @@ static inline bool gv_worker_is_among(const struct gv_worker *worker, const uint
     return false;
 }
 
-/** The first target of a worker: its rank 0, or else itself. */
+/** The first target of a worker: its first rank, or else itself. */
 static inline const struct gv_worker *gv_worker_first_target(const struct gv_worker *worker)
 {
     return worker->rank_count > 0 ? worker->ranks : worker;
@@ -179,7 +195,7 @@ static inline const struct gv_worker *gv_worker_first_target(const struct gv_wor
 static inline const struct gv_worker *gv_worker_next_rank(const struct gv_worker *worker,
                                                           const struct gv_worker *at)
 {
-    uint32_t next = at == worker ? 0 : at->rank + 1;
+    uint32_t next = at == worker ? 0 : at->rank - worker->rank + 1;
     return next < worker->rank_count ? &worker->ranks[next] : NULL;
 }
 
@@ -233,6 +249,9 @@ bool gv_pool_parse(struct gv_slice text, enum gv_pool *pool);
 const char *gv_worker_state_name(enum gv_worker_state state);
 const char *gv_worker_source_name(enum gv_worker_source source);
 const char *gv_rank_routing_name(enum gv_rank_routing routing);
+
+/** Why the node chooses among an engine's ranks or does not, in words for logs and views. */
+const char *gv_rank_routing_reason(enum gv_rank_routing routing);
 
 /** Set `id` and `url_hash` from `url`. The id is a UUID (RFC 9562, version 8) that is the same on
  * every node. */

@@ -67,7 +67,7 @@ enum gv_err gv_rank_list_renew(struct gv_worker *worker, uint32_t count,
     enum gv_err err = list != NULL ? GV_OK : GV_ENOMEM;
     for (uint32_t i = 0; i < count && err == GV_OK; i++) {
         list->ranks[i] = *worker;
-        err = make_rank(&list->ranks[i], worker, i, count, indexes);
+        err = make_rank(&list->ranks[i], worker, worker->rank + i, count, indexes);
     }
     if (err != GV_OK) {
         gv_mem_free(GV_MEM_REGISTRY, list);

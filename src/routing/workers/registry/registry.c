@@ -565,8 +565,10 @@ enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slic
 }
 
 enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice url,
-                                  enum gv_rank_routing routing, uint32_t count, uint32_t apis)
+                                  enum gv_rank_routing routing, struct gv_rank_numbers numbers,
+                                  uint32_t apis)
 {
+    uint32_t count = numbers.count;
     GV_ASSERT((count > 0) == (routing == GV_RANK_ROUTING_ON));
     struct gv_worker *worker;
     gv_mutex_lock(&registry->reclaim_lock);
@@ -575,6 +577,7 @@ enum gv_err gv_registry_set_ranks(struct gv_registry *registry, struct gv_slice 
     if (err == GV_OK) {
         worker->rank_routing = routing;
         worker->rank_apis = apis;
+        worker->rank = numbers.first;
         err = renew_ranks(registry, worker, count);
         registry->table.head.has_ranks |= count > 0;
         publish(registry);
