@@ -49,9 +49,10 @@ static enum gv_rank_routing find_routing(const struct gv_health_check *check,
         probe->events->get_rank_routing == NULL) {
         return GV_RANK_ROUTING_NONE;
     }
-    return check->ranks.offered.count > GV_ENGINE_RANKS_MAX
+    enum gv_rank_routing routing = probe->events->get_rank_routing(probe->owner, worker);
+    return routing == GV_RANK_ROUTING_ON && check->ranks.offered.count > GV_ENGINE_RANKS_MAX
                ? GV_RANK_ROUTING_LIMIT
-               : probe->events->get_rank_routing(probe->owner, worker);
+               : routing;
 }
 
 static void free_outliers(struct gv_rank_check *own)

@@ -31,8 +31,8 @@ static void metrics_are_read_up_to_the_limits_and_more_is_reported(void)
     for (int i = 0; i < 3; i++) {
         gv_engine_serve(add_engine(MODELS("a", "vllm")), "GET /metrics", 200, metrics[i]);
     }
-    struct gv_world_node *node =
-        ROUTER(SELDOM, "--health-check-timeout-secs", "60", "--load-monitor-interval", "0");
+    struct gv_world_node *node = ROUTER(SELDOM, "--health-check-timeout-secs", "60",
+                                        "--load-monitor-interval", "0", "--policy", "prefix_cost");
     GV_AWAIT(all_are_ready(node));
     CU_ASSERT_TRUE(shows(node, &gv_fakes[0], "\"capacity_tokens\":512000,"));
     CU_ASSERT_TRUE(shows(node, &gv_fakes[0], "\"reason\":\"\""));

@@ -150,23 +150,22 @@ static uint64_t version_of(const char *url)
 /* As the health check does that finds the ranks. */
 static void replace_by_ranks(void)
 {
-    put(&a, flag_worker(RANK_0));
-    CU_ASSERT_EQUAL(gv_mesh_delete_worker(a.mesh, WORKER), GV_OK);
-    put(&a, flag_worker(RANK_1));
+    CU_ASSERT_EQUAL(gv_mesh_split_worker(a.mesh, WORKER, (struct gv_rank_numbers){.count = 2}),
+                    GV_OK);
+    settle();
 }
 
 static void the_ranks_of_a_listed_engine_follow_its_description(void)
 {
     struct gv_worker engine = flag_worker(WORKER);
     begin_alone();
+    a.config.dp_aware = true;
     list(&a, engine);
     uint32_t listed_as =
         gv_gossip_find_worker(a.mesh->gossip, gv_slice_text(WORKER))->worker->listed_as;
-    struct gv_worker rank = flag_worker(RANK_0);
-    gv_worker_records_put(a.mesh, &rank);
+    replace_by_ranks();
     CU_ASSERT_EQUAL(gv_gossip_find_worker(a.mesh->gossip, gv_slice_text(RANK_0))->worker->listed_as,
                     listed_as);
-    replace_by_ranks();
     add(&a, WORKER "@2");
     uint64_t version_ms = version_of(RANK_1);
     reconcile();

@@ -176,8 +176,8 @@ static void begin_leave(struct gv_mesh *mesh, struct gv_slice url, struct record
     }
 }
 
-/* The key of a worker is known only at the node where it was given. So when any node splits an
- * engine into its ranks, or joins them, this one passes the key on to the new workers. */
+/* The key of a worker from the API is known only at the node where it was given. So when any node
+ * splits an engine into its ranks, or joins them, this one passes the key on to the new workers. */
 static void inherit_key(const struct gv_mesh *mesh, const struct gv_shared_record *from,
                         struct record *record)
 {
@@ -231,7 +231,7 @@ void gv_mesh_on_worker(struct gv_mesh *mesh, const struct gv_shared_record *from
     }
     record->is_saved = from->worker->by_operator;
     if (!from->deleted) {
-        if (!record->alive && !record->is_ours) {
+        if (from->worker->by_operator && !record->alive) {
             inherit_key(mesh, from, record);
         }
         add_worker(mesh, from, record);

@@ -152,6 +152,9 @@ void *record_value_random(const struct record_kind *kind, struct gv_arena *arena
     void *value;
     do {
         value = make_message(&(struct maker){arena, prng}, kind->type, true);
+        if (kind->type == &mesh__worker__descriptor) {
+            ((Mesh__Worker *)value)->is_split = false; /* the old form lacks it */
+        }
     } while (kind->type->n_fields > 0 && protobuf_c_message_get_packed_size(value) == 0);
     return value;
 }
