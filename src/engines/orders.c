@@ -6,15 +6,14 @@
  * memory. The call that ends the halt may bypass the nodes, so they watch for its end:
  *
  * - A kind with a `sleep_path` reports it. Its health checks go on, and they decide.
- * - Otherwise a paused or updating engine is asked for one token, which it computes once it
- * resumes.
+ * - Otherwise a paused or updating engine is asked for one token, which it computes when it
+ *   resumes.
  * - An engine without its memory is only asked for its models, to notice if it exits. That order
  *   lapses after --request-timeout-secs.
  */
 #include "engines/health_check.h"
 
 #include "grapevine/api/sample.h"
-#include <stdlib.h>
 
 #define ASK_MS     1000u  /* from an order to the first question, and between two of them */
 #define TIMEOUT_MS 30000u /* of a question; the next one follows */
@@ -61,28 +60,16 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
 
 static void ask(struct gv_health_check *check, const struct gv_worker *worker)
 {
+    static const struct gv_fixed_sample models = {GV_HEALTH_CHECK_MODELS_PATH, nullptr};
     struct gv_order_watch *watch = &check->order_watch;
-    char id_header[] = "X-Request-Id=grapevine-canary";
-    char *items[] = {id_header};
-    struct gv_config_list headers = {items, 1};
-    struct gv_http_call_request request =
-        gv_health_check_get(check, worker, GV_HEALTH_CHECK_MODELS_PATH, TIMEOUT_MS, on_answer);
-    char *body = nullptr;
-    if (!lacks_memory(watch->order)) {
-        body = gv_canary_write_body(&gv_sample_completion, worker, nullptr);
-        if (body == nullptr) {
-            return;
-        }
-        request.method = "POST";
-        request.path = gv_sample_completion.path;
-        request.headers = &headers;
-        request.json = gv_slice_text(body);
-    }
+    const struct gv_canary_call canary = {
+        .sample = lacks_memory(watch->order) ? &models : &gv_sample_completion,
+        .rank = -1,
+        .timeout_ms = TIMEOUT_MS,
+        .on_done = on_answer,
+        .owner = check};
     watch->ask_at_ms = gv_health_check_now_ms(check) + ASK_MS;
-    enum gv_err ignored =
-        gv_http_call_start(&check->probe->slow_calls, check->endpoint, &request, &watch->call);
-    (void)ignored; /* a later tick asks again */
-    free(body);
+    (void)gv_canary_start(check, worker, &canary, &watch->call); /* a later tick asks again */
 }
 
 /* Other nodes learn of orders and queue limits with this node's opinion of the worker. */

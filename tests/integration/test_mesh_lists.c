@@ -150,6 +150,7 @@ static uint64_t version_of(const char *url)
 /* As the health check does that finds the ranks. */
 static void replace_by_ranks(void)
 {
+    a.config.dp_aware = true;
     CU_ASSERT_EQUAL(gv_mesh_split_worker(a.mesh, WORKER, (struct gv_rank_numbers){.count = 2}),
                     GV_OK);
     settle();
@@ -159,7 +160,6 @@ static void the_ranks_of_a_listed_engine_follow_its_description(void)
 {
     struct gv_worker engine = flag_worker(WORKER);
     begin_alone();
-    a.config.dp_aware = true;
     list(&a, engine);
     uint32_t listed_as =
         gv_gossip_find_worker(a.mesh->gossip, gv_slice_text(WORKER))->worker->listed_as;

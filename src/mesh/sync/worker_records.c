@@ -345,15 +345,6 @@ static bool is_learned_from_engine(struct gv_mesh *mesh, const struct gv_worker 
     return is_same;
 }
 
-/* A change to a worker, and the ranks of an engine, inherit from this record. May be NULL. */
-static const struct gv_shared_record *find_parent(const struct gv_mesh *mesh, const char *url)
-{
-    const struct gv_shared_record *own = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
-    const struct gv_shared_record *engine =
-        gv_gossip_find_worker(mesh->gossip, gv_worker_engine_url(url));
-    return own == NULL || own->deleted || (engine != NULL && !engine->deleted) ? engine : own;
-}
-
 static bool put_record(struct gv_mesh *mesh, const struct gv_shared_record *record)
 {
     enum gv_err err = gv_gossip_put_shared(mesh->gossip, record, gv_mesh_now());
@@ -429,9 +420,9 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *given)
     if (was_removed) {
         gv_worker_records_forget(mesh, worker.url);
     }
-    const struct gv_shared_record *parent = find_parent(mesh, worker.url);
+    const struct gv_shared_record *former = gv_gossip_find_worker(mesh->gossip, url);
     write_record(mesh, &worker, is_learned_from_engine(mesh, &worker, record),
-                 parent != NULL && !worker.by_operator ? parent->worker->listed_as : 0);
+                 former != NULL && !worker.by_operator ? former->worker->listed_as : 0);
 }
 
 void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker *worker,

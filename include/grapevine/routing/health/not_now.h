@@ -7,10 +7,10 @@
  * have ended meanwhile, and the engine may change, so a limit that keeps holding requests back is
  * raised in steps that double, until the engine refuses again:
  *
- *                refusal                       it has held requests back for a while
- *     no limit -----------> limit = the load -----------------------------------------> + 1,
- * 2, 4... ^                     |     ^                                                      |
- *        +---- it is unused ---+     +--------------------- refusal ------------------------+
+ *               refusal                     it has long held requests back
+ *     no limit ---------> limit = the load --------------------------------> +1, +2, +4
+ *         ^                  |        ^                                          |
+ *         +-- it is unused --+        +---------------- refusal -----------------+
  *
  * A worker is *away* for a moment after its engine has said that it is paused or scaling. That
  * bridges the time until a health check has made it not ready.
