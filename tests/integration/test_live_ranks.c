@@ -178,6 +178,42 @@ static void nodes_follow_an_engine_that_grows_and_shrinks(void)
     }
 }
 
+/* vLLM tears a stream of Responses whose rank it lacks, as if it had crashed. */
+static void a_torn_stream_may_return_to_its_engine(void)
+{
+    gv_world_init(&world, 2, ARGS(ENGINE("vllm", "4")));
+    gv_world_add_cluster(&world, 1, nullptr);
+    struct turn turn = {
+        .api = API_RESPONSES, .is_stream = true, .headers = "X-Data-Parallel-Rank: 3\r\n"};
+    CU_ASSERT(is_served(post(&world.nodes[0], turn)));
+    CU_ASSERT(gv_world_await_idle(&world));
+    size_t home = gv_world_stat(&world.workers[0], "requests") == 1 ? 0 : 1;
+    gv_world_control(&world.workers[home], "/_mock/ranks", "{\"size\":2}");
+    gv_world_fault(&world.workers[1 - home], "{\"kind\":\"close_before_head\",\"count\":0}");
+    turn.headers = nullptr;
+    turn.number = 1;
+    CU_ASSERT(is_served(post(&world.nodes[0], turn)));
+    CU_ASSERT_EQUAL(gv_world_stat(&world.workers[home], "rank_refusals"), 1);
+    gv_world_end(&world);
+}
+
+static void a_request_whose_engine_dies_waits_for_a_paused_one(void)
+{
+    gv_world_init(&world, 2, ARGS(ENGINE("vllm", "2"), "--dev-mode"));
+    gv_world_add_cluster(&world, 1, nullptr);
+    gv_world_control(&world.workers[0], "/pause", "{}");
+    GV_AWAIT_THAT(gv_world_healthy(&world.nodes[0]), ==, 1);
+    gv_world_fault(&world.workers[1], NEVER);
+    int fd = post(&world.nodes[0], (struct turn){.session = 0});
+    CU_ASSERT(gv_world_await_stat(&world.workers[1], "requests", 1));
+    gv_process_kill(&world.workers[1].process);
+    gv_test_outlast_ms(45000);
+    gv_world_control(&world.workers[0], "/resume", "{}");
+    CU_ASSERT(is_served(fd));
+    gv_world_restart_worker(&world, &world.workers[1]);
+    gv_world_end(&world);
+}
+
 static int post_completion(const char *members, const char *headers)
 {
     char body[400];
@@ -214,4 +250,6 @@ GV_COARSE_VIRTUAL_SUITE("integration/live_ranks", GV_CASE(no_request_is_lost_wit
                         GV_CASE(requests_that_an_operator_aborts_are_not_sent_again),
                         GV_CASE(ranks_are_named_as_the_frontend_counts_them),
                         GV_CASE(nodes_follow_an_engine_that_grows_and_shrinks),
+                        GV_CASE(a_torn_stream_may_return_to_its_engine),
+                        GV_CASE(a_request_whose_engine_dies_waits_for_a_paused_one),
                         GV_CASE(the_engine_spreads_what_one_rank_cannot_run_at_once))

@@ -78,13 +78,18 @@ static void send_requests(struct run *run, int fds[static BURST])
     run->session += BURST;
 }
 
-/* A freeze or a pause ends while its requests wait. A lost rank stays so until the next is lost. */
+/* A freeze, a pause or the scaling of vLLM ends while its requests wait. A lost rank stays so until
+ * the next is lost. */
 static void play_step(struct run *run, enum event event)
 {
     size_t which = gv_prng_below(&run->prng, 2);
     struct gv_world_worker *engine = &world.workers[which];
     unsigned rank = (unsigned)gv_prng_below(&run->prng, run->sizes[which]);
     bool can_lose = strcmp(run->frontend->kind, "sglang") == 0 && run->sizes[which] > 1;
+    bool announces_scaling = event == EVENT_SCALE && strcmp(run->frontend->kind, "vllm") == 0;
+    if (announces_scaling) {
+        order(engine, "/_mock/scaling", "{\"scaling\":true}");
+    }
     if (event == EVENT_LOSE_RANK && can_lose) {
         order(engine, "/_mock/ranks", "{\"lost\":[%u]}", rank);
     } else if (event == EVENT_SCALE || event == EVENT_LOSE_RANK) {
@@ -107,6 +112,8 @@ static void play_step(struct run *run, enum event event)
         order(engine, "/_mock/hold", "{\"rank\":%u}", rank);
     } else if (event == EVENT_PAUSE) {
         order(engine, run->frontend->resume_path, "{}");
+    } else if (announces_scaling) {
+        order(engine, "/_mock/scaling", "{\"scaling\":false}");
     }
     for (int i = 0; i < BURST; i++) {
         run->lost_count += !is_served(fds[i]);

@@ -140,9 +140,9 @@ struct gv_retry_event {
     uint64_t retry_after_ms; /* HEAD, when is_throttled: the time that the worker asks for */
     /* Of every event that may lead to a retry (HEAD, END, FAILED, MOVE, BUFFER_FULL,
      * TICK): */
-    bool has_another;  /* a worker is eligible that is not excluded */
-    bool may_recover;  /* no such worker is eligible now, but one may become so */
-    bool can_wait;     /* the operator lets the request wait until an engine has started */
+    bool has_another; /* a worker is eligible that is not excluded */
+    bool may_recover; /* no such worker is eligible now, but one may become so */
+    bool can_wait; /* the request may wait until an engine has started, or is back from a pause */
     bool budget_spent; /* the retry budget allows no retry */
     double jitter;     /* random, in [0, 1) */
 };

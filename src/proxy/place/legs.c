@@ -16,6 +16,7 @@
 #include "proxy/pd/skip_limits.h"
 #include "proxy/place/leg_ranks.h"
 #include "proxy/place/provider_leg.h"
+#include "proxy/place/queue/exemption.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/relay/leg_answer.h"
 #include "proxy/retry/blast_radius.h"
@@ -282,6 +283,8 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     bool may_change_model =
         event->may_recover && request->model_plans != NULL && !request->retry.has_begun;
     struct gv_placement_query query = {.plan = &request->plan};
+    bool can_await_return = event->may_recover && !request->retry.has_begun &&
+                            request->plan.provider == NULL && gv_queueing_can_await_return(request);
     for (uint32_t i = 0; i < request->plan.leg_count && event->may_recover; i++) {
         query = gv_legs_query(request, i);
         query.excluded = excluded;
@@ -290,6 +293,10 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
         bool has_another = gv_placement_has_another(placement, view, &query);
         event->has_another = event->has_another && has_another;
         event->may_recover = has_another || gv_placement_may_recover(placement, view, &query);
+        can_await_return =
+            can_await_return &&
+            (has_another || gv_exemption_has_paused_engine(request->proxy->shared, view,
+                                                           &request->plan, i, query.now_ms));
     }
     event->has_another = event->has_another && event->may_recover;
     if (!event->has_another && may_repeat(request)) {
@@ -305,8 +312,8 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
         event->has_another = gv_model_plans_has_other(request->model_plans, &conditions);
         event->may_recover = event->may_recover || event->has_another;
     }
-    event->can_wait =
-        !event->has_another && may_repeat(request) && gv_queueing_can_await_engine(request);
+    event->can_wait = !event->has_another && may_repeat(request) &&
+                      (can_await_return || gv_queueing_can_await_engine(request));
     event->budget_spent = gv_legs_budget(request) == 0;
     event->jitter = gv_prng_unit(&request->proxy->prng);
 }

@@ -63,12 +63,11 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
     if (gv_broken_answer_judge(request, i, &event)) {
         return (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i};
     }
-    gv_broken_answer_find_worker(request, gv_leg_exclusion(request, leg, cause), &event);
-    /* The engine may as well have crashed, so it is only the last resort. */
-    if (!event.has_another && may_lack_rank) {
+    /* The worker stays eligible. If its engine has crashed instead, it refuses the connection. */
+    if (may_lack_rank) {
         gv_leg_assume_missing_rank(leg);
-        gv_broken_answer_find_worker(request, leg->worker, &event);
     }
+    gv_broken_answer_find_worker(request, gv_leg_exclusion(request, leg, cause), &event);
     return event;
 }
 
