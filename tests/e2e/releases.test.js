@@ -75,6 +75,10 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     for (const waiting of await Promise.all([old, node].map(offered.causeWait))) fields.after(() => waiting.destroy());
     const oldFields = await offered.readFields(old, routes);
     oldFields.delete('GET metrics /grapevine/v1/openapi.json.paths./health_generate.get.security[].key'); // This probe reads no key now.
+    for (const field of oldFields) {
+      // The schema of this member has moved into "anyOf", since it now takes a list as well as a string.
+      if (/queues\/abort\.post\.requestBody.*\.rid\.(type|minLength)/.test(field)) oldFields.delete(field);
+    }
     await assertKept(oldFields, 400, async () => {
       // A report omits figures that are zero lately, and the test of another release may have flushed the engine's cache.
       await offered.awaitAnswer(node);

@@ -59,8 +59,9 @@ static enum gv_err add_to_log(const struct gv_admin_parts *parts, const json_t *
 {
     const json_t *rid = json_object_get(scope, "rid");
     const json_t *list = json_is_array(rid) ? rid : NULL;
-    const json_t *path = list != NULL ? json_object_get(scope, "path") : NULL;
-    bool is_valid = list != NULL ? aborts_by_ids(path) : rid == NULL || is_text(rid);
+    const json_t *path = json_object_get(scope, "path");
+    bool is_valid =
+        list != NULL ? aborts_by_ids(path) : path == NULL && (rid == NULL || is_text(rid));
     struct gv_buf names;
     struct gv_buf ids;
     gv_buf_init(&names, GV_MEM_GENERAL, GV_RESPONSE_BYTES_MAX);
