@@ -84,16 +84,16 @@ static void engines_with_one_address_for_pulls_are_no_source(void)
 {
     static const struct {
         const char *url;
-        uint16_t port;
         enum gv_worker_state state;
+        uint16_t port;
         bool can_serve;
-    } engines[] = {{"http://a:1", 5710, GV_WORKER_READY, false},
-                   {"http://a:2", 5710, GV_WORKER_DRAINING, false},
-                   {"http://a:3", 5711, GV_WORKER_READY, true},
-                   {"http://a:4", 5711, GV_WORKER_NOT_READY, true},
-                   {"http://b:1", 5710, GV_WORKER_READY, true},
-                   {"http://localhost:1", 5710, GV_WORKER_READY, false},
-                   {"http://127.0.0.1:2", 5710, GV_WORKER_READY, false}};
+    } engines[] = {{"http://a:1", GV_WORKER_READY, 5710, false},
+                   {"http://a:2", GV_WORKER_DRAINING, 5710, false},
+                   {"http://a:3", GV_WORKER_READY, 5711, true},
+                   {"http://a:4", GV_WORKER_NOT_READY, 5711, true},
+                   {"http://b:1", GV_WORKER_READY, 5710, true},
+                   {"http://localhost:1", GV_WORKER_READY, 5710, false},
+                   {"http://127.0.0.1:2", GV_WORKER_READY, 5710, false}};
     constexpr uint32_t count = sizeof engines / sizeof engines[0];
     struct gv_worker workers[count];
     open_peers(count);
