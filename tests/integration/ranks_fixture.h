@@ -125,9 +125,24 @@ static inline bool has_routing(struct gv_world_node *node, const char *routing)
     return gv_process_has_said(&node->process, line);
 }
 
+/* Finish a request that must succeed. Has the node moved its session on purpose? Only a node with
+ * --decision-headers says so. */
+static inline bool finish_and_tell_move(int fd)
+{
+    struct gv_reply reply = gv_talk_finish(fd);
+    char rule[16];
+    CU_ASSERT(reply.whole);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    return gv_reply_header(&reply, "x-grapevine-rule", rule, sizeof rule) &&
+           strcmp(rule, "move") == 0;
+}
+
 /* Play three turns of some sessions, through all nodes in turn. They begin together, so that they
  * spread. Later turns come alone, since a queue may outweigh so short a history. Returns the share
- * of the earlier turns' prompts that the engines of `role` have found in their caches. */
+ * of the earlier turns' prompts that the engines of `role` have found in their caches.
+ *
+ * An earlier burst may have loaded the ranks unevenly, by the luck of scheduling. A node then
+ * rightly moves sessions, so the share leaves out the turns that it reports as moves. */
 static inline double play_sessions(struct turn first, const char *role)
 {
     enum {
@@ -137,6 +152,7 @@ static inline double play_sessions(struct turn first, const char *role)
     double reusable = 0, cached = 0;
     for (int number = 0; number < TURNS; number++) {
         int fds[SESSIONS];
+        int stayed = SESSIONS;
         for (size_t i = 0; i < world.worker_count; i++) {
             gv_world_order(&world.workers[i], "reset");
         }
@@ -147,7 +163,7 @@ static inline double play_sessions(struct turn first, const char *role)
             turn.is_stream = i % 2 == 0;
             fds[i] = post(&world.nodes[(size_t)(i + number) % world.node_count], turn);
             if (number > 0) {
-                CU_ASSERT_EQUAL(status_of(fds[i]), 200);
+                stayed -= finish_and_tell_move(fds[i]);
                 CU_ASSERT(gv_world_await_idle(&world));
             }
         }
@@ -161,11 +177,13 @@ static inline double play_sessions(struct turn first, const char *role)
         for (size_t i = 0; i < world.worker_count; i++) {
             struct gv_world_worker *engine = &world.workers[i];
             if (strcmp(engine->role, role) == 0) {
-                reusable += (double)gv_world_stat(engine, "prompt_tokens") * number / (number + 1);
+                reusable += (double)gv_world_stat(engine, "prompt_tokens") * number / (number + 1) *
+                            stayed / SESSIONS;
                 cached += (double)gv_world_stat(engine, "cached_tokens");
             }
         }
     }
+    CU_ASSERT(reusable > 0);
     return cached / reusable;
 }
 

@@ -138,7 +138,7 @@ static void ranks_are_named_as_the_frontend_counts_them(void)
         char json[96];
         (void)snprintf(json, sizeof json, "{\"launched\":3,\"first\":%d,\"frontend\":\"%s\"}",
                        first, is_rust ? "rust" : "python");
-        start("vllm", json, 2, nullptr);
+        start("vllm", json, 2, ARGS("--decision-headers"));
         CU_ASSERT_EQUAL(send_burst("vllm", BURST), BURST);
         (void)snprintf(json, sizeof json, "\"ranks\":[{\"dp_rank\":%d,", is_rust ? first : 0);
         GV_AWAIT(all_nodes_show(json));
@@ -157,7 +157,8 @@ static void nodes_follow_an_engine_that_grows_and_shrinks(void)
 {
     static const int sizes[] = {4, 2, 3, 1, 4};
     for (int i = 0; i < 2; i++) {
-        struct gv_world_worker *engine = start(kind_of(i), "{\"launched\":2}", 3, nullptr);
+        struct gv_world_worker *engine =
+            start(kind_of(i), "{\"launched\":2}", 3, ARGS("--decision-headers"));
         long rank_tokens = gv_world_number(&world.nodes[0], WORKERS, "", "capacity_tokens") / 2;
         for (size_t step = 0; step < sizeof sizes / sizeof sizes[0]; step++) {
             char json[48];
