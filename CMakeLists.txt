@@ -135,7 +135,8 @@ gv_layer(mesh    gv_gossip gv_crypto gv_routing gv_net gv_config gv_base PkgConf
 gv_layer(upstream gv_config gv_http gv_routing gv_net gv_base)
 gv_layer(engines gv_upstream gv_config gv_api gv_http gv_routing gv_net gv_base PkgConfig::JANSSON)
 gv_layer(proxy   gv_engines gv_upstream gv_api gv_routing gv_http gv_net gv_crypto gv_config gv_base PkgConfig::JANSSON)
-gv_layer(verdict gv_config PkgConfig::JANSSON)
+gv_layer(report  gv_base PkgConfig::JANSSON)
+gv_layer(verdict gv_report gv_config PkgConfig::JANSSON)
 gv_layer(admin   gv_verdict gv_proxy gv_mesh gv_config gv_api gv_http gv_routing gv_net gv_crypto gv_base PkgConfig::JANSSON)
 
 gv_protobuf(gossip proto/*.proto src/gossip/legacy/*.proto)
