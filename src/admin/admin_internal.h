@@ -16,6 +16,7 @@
 #include "grapevine/base/buf.h"
 #include "grapevine/http/form.h"
 #include "grapevine/proxy/access/principal.h"
+#include "grapevine/report/report.h"
 
 #include <jansson.h>
 
@@ -232,9 +233,9 @@ void gv_workers_api_remove(const struct gv_admin_parts *, const struct gv_admin_
 void gv_workers_api_drain(const struct gv_admin_parts *, const struct gv_admin_request *,
                           struct gv_response *);
 
-/** The last load report of the worker's engine, with its age. A new reference; NULL: there is
- * none. */
-json_t *gv_engine_report_json(const struct gv_admin_parts *parts, const struct gv_worker *worker);
+/** The last load report of the worker's engine, with its age. false: there is none. */
+bool gv_engine_report_find(const struct gv_admin_parts *parts, const struct gv_worker *worker,
+                           struct gv_report_engine_load *load);
 
 /** A worker as the reference product's WorkerInfo. A new reference, or NULL. */
 json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_worker *worker);

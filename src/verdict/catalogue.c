@@ -23,46 +23,59 @@ const char *gv_severity_name(enum gv_severity severity)
     return names[severity];
 }
 
-enum gv_severity gv_severity_of(const json_t *finding)
+enum gv_severity gv_severity_named(const char *level)
 {
     enum gv_severity severity = GV_SEVERITY_CRITICAL;
-    while (severity < GV_SEVERITY_NOTICE &&
-           strcmp(gv_severity_name(severity), gv_json_text(finding, "level")) != 0) {
+    while (severity < GV_SEVERITY_NOTICE && strcmp(gv_severity_name(severity), level) != 0) {
         severity++;
     }
     return severity;
 }
 
-/* All in one line, for events and for readers that know only "text". */
-static json_t *whole_text(const json_t *json)
+/* All in one line, for events. */
+static json_t *whole_text(const struct gv_report_finding *finding)
 {
-    const char *title = gv_json_text(json, "title");
-    const char *evidence = gv_json_text(json, "evidence");
-    const char *culprit = gv_json_text(json, "culprit");
-    if (evidence[0] == '\0') {
-        return json_string(title);
+    const char *culprit = gv_or_empty(finding->culprit);
+    if (gv_or_empty(finding->evidence)[0] == '\0') {
+        return json_string(finding->title);
     }
-    return json_sprintf("%s. %s %s%s%s", title, evidence, culprit, culprit[0] != '\0' ? " " : "",
-                        gv_json_text(json, "remedy"));
+    return json_sprintf("%s. %s %s%s%s", finding->title, finding->evidence, culprit,
+                        culprit[0] != '\0' ? " " : "", gv_or_empty(finding->remedy));
 }
 
 void gv_findings_add(json_t *findings, struct gv_finding finding)
 {
     const char *subject = json_string_value(finding.subject);
     json_t *present = json_object_get(findings, subject);
-    json_t *json = json_pack(
-        "{s:s, s:s, s:o, s:o*, s:o*, s:o*, s:i}", "level", gv_severity_name(finding.severity),
-        "kind", gv_catalogue[finding.id].kind, "title", finding.title, "evidence", finding.evidence,
-        "culprit", finding.culprit, "remedy", finding.remedy, "count", 1);
+    struct gv_report_finding added = {.level = gv_severity_name(finding.severity),
+                                      .kind = gv_catalogue[finding.id].kind,
+                                      .title = json_string_value(finding.title),
+                                      .evidence = json_string_value(finding.evidence),
+                                      .culprit = json_string_value(finding.culprit),
+                                      .remedy = json_string_value(finding.remedy),
+                                      .count = 1,
+                                      .since_ms = finding.since_ms};
     if (present != NULL) {
-        json_t *count = json_object_get(present, "count");
+        json_t *count = json_object_get(present, GV_REPORT_NAME(finding, count));
         json_integer_set(count, json_integer_value(count) + 1);
-    } else {
-        json_object_set_new(json, "text", whole_text(json));
-        json_object_set(findings, subject, json);
+    } else if (added.title != nullptr) {
+        json_t *text = whole_text(&added);
+        added.text = json_string_value(text);
+        json_object_set_new(findings, subject, GV_REPORT_ENCODE(nullptr, finding, &added));
+        json_decref(text);
     }
-    json_decref(json);
-    json_decref(finding.subject);
+    json_t *moved[] = {finding.subject, finding.title, finding.evidence, finding.culprit,
+                       finding.remedy};
+    for (size_t i = 0; i < sizeof moved / sizeof moved[0]; i++) {
+        json_decref(moved[i]);
+    }
+}
+
+struct gv_report_named_finding_list gv_findings_report(struct gv_report_memory *memory,
+                                                       json_t *findings)
+{
+    json_t *json = json_pack("{s:O?}", GV_REPORT_NAME(part, findings), findings);
+    return GV_REPORT_DECODE(memory, part, gv_report_keep(memory, json)).findings;
 }
 
 /* One name that is not UTF-8 must not make an observation disappear. */

@@ -30,13 +30,13 @@ static void add_counted(json_t *findings, enum gv_finding_id id, enum gv_severit
 }
 
 /* "Worker URL is not ready: REASON" */
-static json_t *describe_state(const char *noun, const char *name, const json_t *json)
+static json_t *describe_state(const char *noun, const char *name, const char *state,
+                              const char *reason)
 {
-    const char *reason = gv_json_text(json, "reason");
-    const char *state = gv_json_is(json, "state", "not_ready") ? "not ready"
-                        : gv_json_is(json, "state", "failed")  ? "not used"
-                                                               : gv_json_text(json, "state");
-    return json_sprintf("%s %s is %s%s%s", noun, name, state, reason[0] != '\0' ? ": " : "",
+    const char *words = strcmp(state, "not_ready") == 0 ? "not ready"
+                        : strcmp(state, "failed") == 0  ? "not used"
+                                                        : state;
+    return json_sprintf("%s %s is %s%s%s", noun, name, words, reason[0] != '\0' ? ": " : "",
                         reason);
 }
 
@@ -233,10 +233,10 @@ static void judge_state(struct gv_judge *judge, const json_t *node)
         enum gv_finding_id id = is_unheard ? GV_FINDING_NOT_ALIVE : GV_FINDING_UNKNOWN_NODE;
         observe(judge->observations, id, name, json_string(state));
         add_counted(judge->findings, id, GV_SEVERITY_WARNING, state,
-                    describe_state("Node", name, node));
+                    describe_state("Node", name, state, gv_json_text(node, "reason")));
     } else if (strcmp(state, "not_ready") == 0) {
         add_counted(judge->findings, GV_FINDING_NODE_NOT_READY, GV_SEVERITY_WARNING, state,
-                    describe_state("Node", name, node));
+                    describe_state("Node", name, state, gv_json_text(node, "reason")));
     }
 }
 
@@ -260,7 +260,8 @@ static void judge_report(struct gv_judge *judge, const json_t *node, const json_
     {
         const char *text = gv_json_text(alarm, "text");
         if (strstr(text, CLOCK_ALARM) == NULL) {
-            add_counted(judge->findings, GV_FINDING_NODE_ALARM, gv_severity_of(alarm), text,
+            add_counted(judge->findings, GV_FINDING_NODE_ALARM,
+                        gv_severity_named(gv_json_text(alarm, "level")), text,
                         json_sprintf("Node %s: %s", name, text));
         }
     }
@@ -286,26 +287,25 @@ void gv_judge_deinit(struct gv_judge *judge)
     json_decref(judge->findings);
 }
 
-static size_t count_in_state(const json_t *items, const char *state)
+static size_t count_workers(const struct gv_report_group *group, const char *state)
 {
     size_t count = 0;
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        count += gv_json_is(json_array_get(items, i), "state", state);
+    GV_EACH (worker, group->workers) {
+        count += strcmp(worker->state, state) == 0;
     }
     return count;
 }
 
-static bool is_up(const json_t *group)
+static bool is_up(const struct gv_report_group *group)
 {
-    const json_t *workers = json_object_get(group, "workers");
-    return count_in_state(workers, "ready") + count_in_state(workers, "failing") > 0;
+    return count_workers(group, "ready") + count_workers(group, "failing") > 0;
 }
 
-static bool has_pool_up(const json_t *groups, const char *model, const char *pool)
+static bool has_pool_up(const struct gv_report_group_list *groups, const char *model,
+                        const char *pool)
 {
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        const json_t *group = json_array_get(groups, i);
-        if (gv_json_is(group, "model", model) && gv_json_is(group, "pool", pool)) {
+    GV_EACH (group, *groups) {
+        if (strcmp(group->model, model) == 0 && strcmp(group->pool, pool) == 0) {
             return is_up(group);
         }
     }
@@ -313,46 +313,39 @@ static bool has_pool_up(const json_t *groups, const char *model, const char *poo
 }
 
 /* `group` has no worker that is up. Its model may still have regular workers, or pairs. */
-static void judge_outage(json_t *findings, const json_t *groups, const json_t *group,
-                         enum gv_severity severity)
+static void judge_outage(json_t *findings, const struct gv_report_group_list *groups,
+                         const struct gv_report_group *group, enum gv_severity severity)
 {
-    const char *model = gv_json_text(group, "model");
-    const char *pool = gv_json_text(group, "pool");
+    const char *model = group->model;
     bool has_regular = has_pool_up(groups, model, "regular");
     if (!has_regular &&
         !(has_pool_up(groups, model, "prefill") && has_pool_up(groups, model, "decode"))) {
         add_counted(findings, GV_FINDING_MODEL_DOWN, severity, "",
-                    json_sprintf("No %s worker of the model %s is ready", pool, model));
+                    json_sprintf("No %s worker of the model %s is ready", group->pool, model));
         return;
     }
     add_counted(findings, GV_FINDING_SIDE_DOWN,
                 severity == GV_SEVERITY_CRITICAL ? GV_SEVERITY_WARNING : severity, "side",
-                json_sprintf("No %s worker of the model %s is ready, so only its %s serve it", pool,
-                             model, has_regular ? "regular workers" : "pairs"));
+                json_sprintf("No %s worker of the model %s is ready, so only its %s serve it",
+                             group->pool, model, has_regular ? "regular workers" : "pairs"));
 }
 
 /* The words do not depend on whether the node that made the overview is among those that fail. */
-static void judge_partly_ready(json_t *findings, const json_t *worker)
+static void judge_partly_ready(json_t *findings, const struct gv_report_worker *worker)
 {
     const struct gv_wording *row = &gv_catalogue[GV_FINDING_PARTLY_READY];
     json_t *names = json_array();
     json_t *places = json_array();
-    const char *node;
-    json_t *reason;
-    json_object_foreach(json_object_get(worker, "not_ready_on"), node, reason)
-    {
-        json_array_append_new(names, json_string(node));
-        json_array_append_new(
-            places, json_sprintf("%s (%s)", node,
-                                 gv_json_text(json_object_get(worker, "not_ready_on"), node)));
+    GV_EACH (node, worker->not_ready_on) {
+        json_array_append_new(names, json_string(node->name));
+        json_array_append_new(places, json_sprintf("%s (%s)", node->name, node->text));
     }
     struct gv_json_list nodes = gv_json_join(names, SHOWN_MAX);
     struct gv_finding finding = {
         .severity = GV_SEVERITY_WARNING,
         .id = GV_FINDING_PARTLY_READY,
         .subject = json_sprintf("Workers are not ready on %s", nodes.text),
-        .title =
-            json_sprintf("Worker %s is not ready on %s", gv_json_text(worker, "url"), nodes.text),
+        .title = json_sprintf("Worker %s is not ready on %s", worker->url, nodes.text),
         .evidence = json_string(row->consequence),
         .culprit = json_sprintf("Node%s %s.", json_array_size(places) > 1 ? "s" : "",
                                 gv_json_join(places, SHOWN_MAX).text),
@@ -362,36 +355,35 @@ static void judge_partly_ready(json_t *findings, const json_t *worker)
     json_decref(names);
 }
 
-static void judge_group(json_t *findings, const json_t *groups, const json_t *group)
+static void judge_group(json_t *findings, const struct gv_report_group_list *groups,
+                        const struct gv_report_group *group)
 {
-    const json_t *workers = json_object_get(group, "workers");
     enum gv_severity severity = GV_SEVERITY_NOTICE; /* an operator wants workers to drain */
-    for (size_t i = 0; i < json_array_size(workers); i++) {
-        const json_t *worker = json_array_get(workers, i);
-        bool is_failing = gv_json_is(worker, "state", "failing");
-        if (gv_json_is(worker, "state", "ready") || gv_json_is(worker, "state", "draining")) {
+    GV_EACH (worker, group->workers) {
+        bool is_failing = strcmp(worker->state, "failing") == 0;
+        if (strcmp(worker->state, "ready") == 0 || strcmp(worker->state, "draining") == 0) {
             continue;
         }
         severity = GV_SEVERITY_CRITICAL;
-        if (json_object_size(json_object_get(worker, "not_ready_on")) > 0) {
+        if (worker->not_ready_on.count > 0) {
             judge_partly_ready(findings, worker);
         } else {
             add_counted(findings, is_failing ? GV_FINDING_WORKER_FAILING : GV_FINDING_NOT_READY,
                         GV_SEVERITY_WARNING, "",
-                        describe_state("Worker", gv_json_text(worker, "url"), worker));
+                        describe_state("Worker", worker->url, worker->state, worker->reason));
         }
     }
-    if (!is_up(group) && !gv_json_is(group, "model", "")) {
+    if (!is_up(group) && group->model[0] != '\0') {
         judge_outage(findings, groups, group, severity);
     }
 }
 
-void gv_judge_workers(json_t *findings, const json_t *groups)
+void gv_judge_workers(json_t *findings, const struct gv_report_group_list *groups)
 {
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        judge_group(findings, groups, json_array_get(groups, i));
+    GV_EACH (group, *groups) {
+        judge_group(findings, groups, group);
     }
-    if (json_array_size(groups) == 0) {
+    if (groups->count == 0) {
         add_counted(findings, GV_FINDING_NO_WORKERS, GV_SEVERITY_CRITICAL, "",
                     json_string(gv_catalogue[GV_FINDING_NO_WORKERS].title));
     }
@@ -399,15 +391,25 @@ void gv_judge_workers(json_t *findings, const json_t *groups)
 
 /* ---- the verdict ---- */
 
-static bool is_of(const json_t *finding, enum gv_finding_id id)
+static bool is_of(const struct gv_report_finding *finding, enum gv_finding_id id)
 {
-    return gv_json_is(finding, "kind", gv_catalogue[id].kind);
+    return strcmp(finding->kind, gv_catalogue[id].kind) == 0;
 }
 
-static const json_t *find_fault(const json_t *list)
+static const struct gv_report_finding *find_kind(const struct gv_report_finding_list *list,
+                                                 const char *kind)
 {
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const json_t *finding = json_array_get(list, i);
+    GV_EACH (finding, *list) {
+        if (strcmp(finding->kind, kind) == 0) {
+            return finding;
+        }
+    }
+    return nullptr;
+}
+
+static const struct gv_report_finding *find_fault(const struct gv_report_finding_list *list)
+{
+    GV_EACH (finding, *list) {
         for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
             if (gv_catalogue[id].impact <= GV_IMPACT_FAULT && is_of(finding, id) &&
                 gv_severity_of(finding) != GV_SEVERITY_NOTICE) {
@@ -415,131 +417,130 @@ static const json_t *find_fault(const json_t *list)
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* This judge has compared the nodes itself, and may have reached some that `alarm` calls dead. */
-static bool knows_better(const struct gv_judge *judge, const json_t *own, const json_t *alarm)
+static bool knows_better(const struct gv_judge *judge, const struct gv_report_finding_list *own,
+                         const struct gv_report_finding *alarm)
 {
-    return gv_json_find(own, "kind", gv_json_text(alarm, "kind")) != NULL ||
-           is_of(alarm, GV_FINDING_NOT_COMPARED) ||
-           (is_of(alarm, GV_FINDING_NOT_ALIVE) && has_finding(judge, GV_FINDING_PARTITION)) ||
-           (strstr(gv_json_text(alarm, "text"), CLOCK_ALARM) != NULL &&
-            has_finding(judge, GV_FINDING_WRONG_CLOCK));
+    return find_kind(own, alarm->kind) != nullptr || is_of(alarm, GV_FINDING_NOT_COMPARED) ||
+           (is_of(alarm, GV_FINDING_NOT_ALIVE) && has_finding(judge, GV_FINDING_PARTITION));
 }
 
-static void insert_by_severity(json_t *list, json_t *finding)
+static bool is_more_severe(const void *first, const void *second)
 {
-    size_t at = json_array_size(list);
-    while (at > 0 && gv_severity_of(json_array_get(list, at - 1)) > gv_severity_of(finding)) {
-        at -= 1;
-    }
-    json_array_insert(list, at, finding);
+    return gv_severity_of(first) < gv_severity_of(second);
 }
 
-json_t *gv_judge_list(const struct gv_judge *judge, const json_t *overview)
+static struct gv_report_finding_list list_own(struct gv_report_memory *memory,
+                                              const struct gv_judge *judge)
 {
-    json_t *own = json_array();
-    const char *subject;
-    size_t at;
-    json_t *finding;
-    json_object_foreach(judge->findings, subject, finding)
-    {
-        insert_by_severity(own, finding);
+    struct gv_report_named_finding_list found = gv_findings_report(memory, judge->findings);
+    struct gv_report_finding_list list = {};
+    GV_EACH (named, found) {
+        GV_REPORT_INSERT(memory, &list, &named->finding, is_more_severe, SIZE_MAX);
     }
-    json_t *list = json_copy(own);
-    json_array_foreach(json_object_get(overview, "alarms"), at, finding)
-    {
-        if (!knows_better(judge, own, finding)) {
-            insert_by_severity(list, finding);
-        }
-    }
-    json_decref(own);
     return list;
 }
 
-void gv_judge_conclude(const struct gv_judge *judge, bool has_failures, json_t *overview)
+struct gv_report_finding_list gv_judge_list(struct gv_report_memory *memory,
+                                            const struct gv_judge *judge,
+                                            const struct gv_report_overview *overview)
 {
-    const json_t *nodes = json_object_get(overview, "nodes");
-    const json_t *groups = json_object_get(overview, "groups");
-    json_t *workers = json_array();
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        json_array_extend(workers, json_object_get(json_array_get(groups, i), "workers"));
+    struct gv_report_finding_list own = list_own(memory, judge);
+    struct gv_report_finding_list list = list_own(memory, judge);
+    GV_EACH (alarm, overview->alarms) {
+        if (!knows_better(judge, &own, alarm)) {
+            GV_REPORT_INSERT(memory, &list, alarm, is_more_severe, SIZE_MAX);
+        }
     }
-    char draining[48] = "";
-    if (count_in_state(workers, "draining") > 0) {
-        (void)snprintf(draining, sizeof draining, ", %zu draining",
-                       count_in_state(workers, "draining"));
+    return list;
+}
+
+static const char *summarize(struct gv_report_memory *memory,
+                             const struct gv_report_overview *overview, size_t ready_nodes)
+{
+    size_t all = 0;
+    size_t ready = 0;
+    size_t draining = 0;
+    GV_EACH (group, overview->groups) {
+        all += group->workers.count;
+        ready += count_workers(group, "ready");
+        draining += count_workers(group, "draining");
     }
-    json_t *summary =
-        json_sprintf("%zu of %zu nodes and %zu of %zu workers ready%s",
-                     count_in_state(nodes, "ready"), json_array_size(nodes),
-                     count_in_state(workers, "ready"), json_array_size(workers), draining);
-    json_decref(workers);
-    json_t *alarms = gv_judge_list(judge, NULL);
-    bool is_saturated =
-        gv_json_find(alarms, "kind", gv_catalogue[GV_FINDING_SATURATION].kind) != NULL;
-    bool has_warning = gv_severity_of(json_array_get(alarms, 0)) != GV_SEVERITY_NOTICE;
-    const char *fault = count_in_state(nodes, "ready") == 0          ? "down"
-                        : has_failures || find_fault(alarms) != NULL ? "degraded"
-                                                                     : NULL;
-    const char *mood = is_saturated ? "saturated" : has_warning ? "warning" : "healthy";
-    json_object_update_new(overview, json_pack("{s:s, s:s, s:b, s:o, s:o}", "state",
-                                               fault != NULL ? fault : "healthy", "verdict",
-                                               fault != NULL ? fault : mood, "saturated",
-                                               is_saturated, "summary", summary, "alarms", alarms));
+    return gv_report_print(memory, "%zu of %zu nodes and %zu of %zu workers ready%s", ready_nodes,
+                           overview->nodes.count, ready, all,
+                           draining > 0 ? gv_report_print(memory, ", %zu draining", draining) : "");
+}
+
+void gv_judge_conclude(struct gv_report_memory *memory, const struct gv_judge *judge,
+                       bool has_failures, struct gv_report_overview *overview)
+{
+    struct gv_report_finding_list alarms = list_own(memory, judge);
+    size_t ready_nodes = 0;
+    GV_EACH (node, overview->nodes) {
+        ready_nodes += strcmp(node->state, "ready") == 0;
+    }
+    overview->alarms = alarms;
+    overview->summary = summarize(memory, overview, ready_nodes);
+    overview->saturated = find_kind(&alarms, gv_catalogue[GV_FINDING_SATURATION].kind) != nullptr;
+    bool has_warning = alarms.count > 0 && gv_severity_of(alarms.items) != GV_SEVERITY_NOTICE;
+    const char *fault = ready_nodes == 0                                 ? "down"
+                        : has_failures || find_fault(&alarms) != nullptr ? "degraded"
+                                                                         : nullptr;
+    const char *mood = overview->saturated ? "saturated" : has_warning ? "warning" : "healthy";
+    overview->state = fault != nullptr ? fault : "healthy";
+    overview->verdict = fault != nullptr ? fault : mood;
 }
 
 /* The node that was asked does not use an engine that serves only its own host. */
-static bool serve_their_own_hosts(const json_t *overview)
+static bool serve_their_own_hosts(const struct gv_report_overview *overview)
 {
-    const json_t *groups = json_object_get(overview, "groups");
-    bool are_ready = gv_json_find(json_object_get(overview, "alarms"), "kind",
-                                  gv_catalogue[GV_FINDING_LOOPBACK_ONLY].kind) != NULL;
-    for (size_t i = 0; are_ready && i < json_array_size(groups); i++) {
-        const json_t *workers = json_object_get(json_array_get(groups, i), "workers");
-        are_ready = count_in_state(workers, "ready") == json_array_size(workers);
+    bool are_ready =
+        find_kind(&overview->alarms, gv_catalogue[GV_FINDING_LOOPBACK_ONLY].kind) != nullptr;
+    GV_EACH (group, overview->groups) {
+        are_ready = are_ready && count_workers(group, "ready") == group->workers.count;
     }
     return are_ready;
 }
 
 /* Where nodes differ, `vinectl workers` may reach one that has no fault to show. */
-static json_t *complain_of_workers(const json_t *overview, size_t ready_count, size_t worker_count)
+static const char *complain_of_workers(struct gv_report_memory *memory,
+                                       const struct gv_report_overview *overview,
+                                       size_t ready_count, size_t worker_count)
 {
-    const json_t *partly = gv_json_find(json_object_get(overview, "alarms"), "evidence",
-                                        gv_catalogue[GV_FINDING_PARTLY_READY].consequence);
-    return partly != NULL ? json_sprintf("%s; %zu of %zu workers are ready, seen from %s",
-                                         gv_json_text(partly, "title"), ready_count, worker_count,
-                                         gv_json_text(overview, "node"))
-                          : json_sprintf("%zu of %zu workers are ready; look at `vinectl workers`",
-                                         ready_count, worker_count);
-}
-
-json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
-                           size_t failing_count, size_t worker_count)
-{
-    const json_t *alarms = json_object_get(overview, "alarms");
-    json_t *own = gv_judge_list(judge, NULL);
-    const json_t *causes[] = {find_fault(own),
-                              gv_json_find(own, "kind", gv_catalogue[GV_FINDING_NO_REPORT].kind),
-                              gv_json_find(alarms, "kind", gv_catalogue[GV_FINDING_FROZEN].kind)};
-    json_t *text = NULL;
-    for (size_t i = 0; text == NULL && i < sizeof causes / sizeof causes[0]; i++) {
-        const char *title = gv_json_text(causes[i], "title");
-        const char *who = gv_json_text(causes[i], "culprit");
-        if (causes[i] != NULL) { /* without the culprit's full stop, since the line may go on */
-            text = who[0] != '\0' ? json_sprintf("%s. %.*s", title, (int)strlen(who) - 1, who)
-                                  : json_string(title);
+    GV_EACH (alarm, overview->alarms) {
+        if (strcmp(gv_or_empty(alarm->evidence),
+                   gv_catalogue[GV_FINDING_PARTLY_READY].consequence) == 0) {
+            return gv_report_print(memory, "%s; %zu of %zu workers are ready, seen from %s",
+                                   alarm->title, ready_count, worker_count, overview->node);
         }
     }
-    json_decref(own);
-    if (text == NULL && (ready_count + failing_count < worker_count || worker_count == 0) &&
+    return gv_report_print(memory, "%zu of %zu workers are ready; look at `vinectl workers`",
+                           ready_count, worker_count);
+}
+
+const char *gv_judge_complaint(struct gv_report_memory *memory, const struct gv_judge *judge,
+                               const struct gv_report_overview *overview, size_t ready_count,
+                               size_t failing_count, size_t worker_count)
+{
+    struct gv_report_finding_list own = list_own(memory, judge);
+    const struct gv_report_finding *causes[] = {
+        find_fault(&own), find_kind(&own, gv_catalogue[GV_FINDING_NO_REPORT].kind),
+        find_kind(&overview->alarms, gv_catalogue[GV_FINDING_FROZEN].kind)};
+    for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
+        if (causes[i] != nullptr) { /* without the culprit's full stop, since the line may go on */
+            const char *who = gv_or_empty(causes[i]->culprit);
+            return who[0] != '\0' ? gv_report_print(memory, "%s. %.*s", causes[i]->title,
+                                                    (int)strlen(who) - 1, who)
+                                  : causes[i]->title;
+        }
+    }
+    if ((ready_count + failing_count < worker_count || worker_count == 0) &&
         !serve_their_own_hosts(overview)) {
-        text = complain_of_workers(overview, ready_count, worker_count);
+        return complain_of_workers(memory, overview, ready_count, worker_count);
     }
     /* Failed requests come last, because any of the above may be their cause. */
-    bool is_failing = json_is_true(json_object_get(overview, "failing"));
-    return text == NULL && is_failing
-               ? json_string(gv_json_text(json_array_get(alarms, 0), "title"))
-               : text;
+    return overview->failing && overview->alarms.count > 0 ? overview->alarms.items[0].title : "";
 }

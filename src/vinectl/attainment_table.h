@@ -2,9 +2,11 @@
 #ifndef GV_VINECTL_ATTAINMENT_TABLE_H
 #define GV_VINECTL_ATTAINMENT_TABLE_H
 
+#include "grapevine/report/report.h"
 #include "vinectl/vinectl.h"
 
 /** Prints nothing if no recent request had a target. */
-void attainment_table_print(const struct context *context, const json_t *overview);
+void attainment_table_print(const struct context *context,
+                            const struct gv_report_overview *overview);
 
 #endif

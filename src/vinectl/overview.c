@@ -17,52 +17,48 @@
 #define REASON_BYTES 512 /* that are compared */
 #define EXAMPLES     3   /* names in a line */
 
-struct figure_text figure(const json_t *json, const char *name, enum unit unit)
+void overview_init(struct overview *overview, json_t *json)
 {
-    struct figure_text out = {"-"};
-    const json_t *member = json_object_get(json, name);
-    double value = json_number_value(member);
-    if (!json_is_number(member)) {
-        return out;
-    }
-    const char *mark = json_object_get(json_object_get(json, "estimated"), name) != NULL ? "~" : "";
-    if (unit == UNIT_SHARE && value > 0 && value < 0.01) {
-        snprintf(out.text, sizeof out.text, "%s<1%%", mark);
-    } else if (unit == UNIT_SHARE) {
-        snprintf(out.text, sizeof out.text, "%s%.0f%%", mark, 100 * value);
-    } else if (unit == UNIT_MS && value >= 1000) {
-        snprintf(out.text, sizeof out.text, "%.1fs", value / 1000);
-    } else {
-        snprintf(out.text, sizeof out.text, value < 10 ? "%s%.2g%s" : "%s%.0f%s", mark, value,
-                 unit == UNIT_MS ? "ms" : "");
-    }
-    return out;
+    gv_report_memory_init(&overview->memory);
+    overview->json = gv_report_keep(&overview->memory, json);
+    overview->report = GV_REPORT_DECODE(&overview->memory, overview, overview->json);
 }
 
-void overview_add_figure(struct table *table, const json_t *json, const char *name, enum unit unit)
+void overview_deinit(struct overview *overview)
+{
+    /* What was printed may lack rows, so the command must not end as if it were whole. */
+    if (overview->memory.has_failed) {
+        print_error("out of memory");
+        exit(1);
+    }
+    gv_report_memory_deinit(&overview->memory);
+}
+
+struct figure_text figure(const json_t *json, const char *name, enum gv_report_unit unit)
+{
+    const json_t *member = json_object_get(json, name);
+    return figure_text((struct gv_maybe_number){json_number_value(member), json_is_number(member)},
+                       unit, false);
+}
+
+void overview_add_figure(struct table *table, const json_t *json, const char *name,
+                         enum gv_report_unit unit)
 {
     const json_t *member = json_object_get(json, name);
     table_figure(table, figure(json, name, unit).text,
                  json_is_number(member) ? json_number_value(member) : NAN);
 }
 
-uint64_t overview_describe_sessions(const json_t *counts, char text[SESSION_COUNTS_BYTES])
+uint64_t overview_describe_sessions(const struct gv_report_session_counts *counts,
+                                    char text[SESSION_COUNTS_BYTES])
 {
-    uint64_t running = number_of(counts, "running");
-    uint64_t queued = number_of(counts, "queued");
-    uint64_t provider = number_of(counts, "provider");
-    uint64_t idle = number_of(counts, "idle");
-    uint64_t total = running + queued + provider + idle;
+    uint64_t total = counts->running + counts->queued + counts->provider + counts->idle;
     snprintf(text, SESSION_COUNTS_BYTES,
              "%" PRIu64 " session%s: %" PRIu64 " running, %" PRIu64 " queued, %" PRIu64
              " at a provider, %" PRIu64 " idle",
-             total, total == 1 ? "" : "s", running, queued, provider, idle);
+             total, total == 1 ? "" : "s", counts->running, counts->queued, counts->provider,
+             counts->idle);
     return total;
-}
-
-const char *address_of(const char *url)
-{
-    return strncmp(url, "http://", 7) == 0 ? url + 7 : url;
 }
 
 void overview_print_table(const struct context *context, struct table *table)
@@ -77,56 +73,46 @@ void overview_print_table(const struct context *context, struct table *table)
     table_deinit(table);
 }
 
-static bool is_ready(const json_t *item)
-{
-    return strcmp(text_of(item, "state"), "ready") == 0;
-}
-
 /* ---- models and tenants ---- */
 
-static void add_model(struct table *table, const json_t *group)
+static void add_model(struct table *table, const struct gv_report_group *group)
 {
-    const json_t *workers = json_object_get(group, "workers");
-    const json_t *traffic = json_object_get(group, "traffic");
     size_t ready_count = 0;
     uint64_t load = 0;
-    char ready[48];
-    for (size_t i = 0; i < json_array_size(workers); i++) {
-        ready_count += is_ready(json_array_get(workers, i));
-        load += number_of(json_array_get(workers, i), "in_flight");
+    char text[48];
+    GV_EACH (worker, group->workers) {
+        ready_count += strcmp(worker->state, "ready") == 0;
+        load += worker->in_flight;
     }
-    snprintf(ready, sizeof ready, "%zu/%zu", ready_count, json_array_size(workers));
-    table_text(table, text_of(group, "model"));
-    table_text(table, text_of(group, "pool"));
-    table_text(table, ready);
-    char needed[48];
-    snprintf(needed, sizeof needed, "%s%s", figure(group, "engines_needed", UNIT_AMOUNT).text,
-             flag_of(group, "engines_needed_assumed") ? " (assumed)" : "");
-    table_text(table, needed);
+    COLUMNS_ADD(table, group, group);
+    snprintf(text, sizeof text, "%zu/%zu", ready_count, group->workers.count);
+    table_text(table, text);
+    snprintf(text, sizeof text, "%" PRIu64 "%s", group->engines_needed,
+             group->engines_needed_assumed ? " (assumed)" : "");
+    table_text(table, text);
     table_number(table, load);
-    table_number(table, number_of(group, "engine_waiting") + number_of(group, "queued"));
-    table_text(table, figure(group, "kv_usage", UNIT_SHARE).text);
-    table_text(table, figure(traffic, "requests_per_s", UNIT_AMOUNT).text);
-    table_text(table, figure(traffic, "first_token_p50_ms", UNIT_MS).text);
-    table_text(table, figure(traffic, "first_token_p95_ms", UNIT_MS).text);
-    table_text(table, figure(traffic, "between_tokens_p50_ms", UNIT_MS).text);
+    table_number(table, group->engine_waiting.value + group->queued.value);
+    table_text(table, FIGURE(group, group, kv_usage));
+    table_text(table, FIGURE(traffic, &group->traffic, requests_per_s));
+    table_text(table, FIGURE(traffic, &group->traffic, first_token_p50_ms));
+    table_text(table, FIGURE(traffic, &group->traffic, first_token_p95_ms));
+    table_text(table, FIGURE(traffic, &group->traffic, between_tokens_p50_ms));
 }
 
-void overview_print_models(const struct context *context, const json_t *overview)
+void overview_print_models(const struct context *context, const struct gv_report_overview *overview)
 {
-    static const char *const names[] = {"MODEL", "POOL",   "#READY", "#NEEDED", "#LOAD", "#QUEUE",
-                                        "#KV",   "#REQ/s", "#TTFT",  "#P95",    "#ITL",  NULL};
-    const json_t *groups = json_object_get(overview, "groups");
-    size_t count = json_array_size(groups);
+    static const char *const more[] = {"#READY", "#NEEDED", "#LOAD", "#QUEUE", "#KV",
+                                       "#REQ/s", "#TTFT",   "#P95",  "#ITL",   NULL};
+    size_t count = overview->groups.count;
     size_t room = context->wide ? count : MODEL_ROWS;
     if (count > room) {
         print_line(stdout, "%zu of %zu models follow; -o wide lists all", room, count);
     }
     struct table table;
-    table_init(&table, names);
+    COLUMNS_INIT(&table, group, more);
     for (size_t i = 0; i < 2 * count && room > 0; i++) {
-        const json_t *group = json_array_get(groups, i < count ? i : i - count);
-        if ((json_object_get(group, "saturation") != NULL) == (i < count)) {
+        const struct gv_report_group *group = &overview->groups.items[i < count ? i : i - count];
+        if ((group->saturation != nullptr) == (i < count)) {
             add_model(&table, group);
             room -= 1;
         }
@@ -134,52 +120,46 @@ void overview_print_models(const struct context *context, const json_t *overview
     overview_print_table(context, &table);
 }
 
-void overview_print_capacity(const struct context *context, const json_t *overview)
+void overview_print_capacity(const struct context *context,
+                             const struct gv_report_overview *overview)
 {
-    const json_t *groups = json_object_get(overview, "groups");
     size_t room = context->wide ? SIZE_MAX : MODEL_ROWS;
-    for (size_t i = 0; i < json_array_size(groups) && room > 0; i++) {
-        const json_t *group = json_array_get(groups, i);
-        if (number_of(group, "active_sessions") > 0) {
+    GV_EACH (group, overview->groups) {
+        if (group->active_sessions > 0 && room > 0) {
             print_line(stdout,
                        "sessions: %s::%s has about %" PRIu64 ", and its engines carry %" PRIu64
                        " like them",
-                       text_of(group, "pool"), text_of(group, "model"),
-                       number_of(group, "active_sessions"), number_of(group, "carried_sessions"));
+                       group->pool, group->model, group->active_sessions, group->carried_sessions);
             room -= 1;
         }
     }
 }
 
-static bool wastes_prefill(const json_t *overview, const char *tenant)
+static bool wastes_prefill(const struct gv_report_overview *overview, const char *tenant)
 {
-    size_t at;
-    json_t *sender;
-    json_array_foreach(json_object_get(json_object_get(overview, "prefill"), "senders"), at, sender)
-    {
-        if (flag_of(sender, "is_wasteful") && strcmp(text_of(sender, "tenant"), tenant) == 0) {
+    GV_EACH (sender, overview->prefill.senders) {
+        if (sender->is_wasteful && strcmp(sender->tenant, tenant) == 0) {
             return true;
         }
     }
     return false;
 }
 
-void overview_print_tenants(const struct context *context, const json_t *overview)
+void overview_print_tenants(const struct context *context,
+                            const struct gv_report_overview *overview)
 {
     static const char *const names[] = {"HEAVIEST TENANT", "#TOKENS/min", "#LIMIT", "#REQUESTS",
                                         "#LIMITED",        "NOTE",        NULL};
-    const json_t *tenants = json_object_get(overview, "tenants");
     struct table table;
     table_init(&table, names);
-    for (size_t i = 0; i < json_array_size(tenants) && (context->wide || i < TENANT_ROWS); i++) {
-        const json_t *tenant = json_array_get(tenants, i);
-        table_text(&table, text_of(tenant, "name"));
-        table_number(&table, number_of(tenant, "tokens_per_min"));
-        table_text(&table, figure(tenant, "token_limit", UNIT_AMOUNT).text);
-        table_number(&table, number_of(tenant, "requests"));
-        table_number(&table, number_of(tenant, "limited"));
-        table_text(&table,
-                   wastes_prefill(overview, text_of(tenant, "name")) ? "wastes prefill" : "");
+    for (size_t i = 0; i < overview->tenants.count && (context->wide || i < TENANT_ROWS); i++) {
+        const struct gv_report_tenant *tenant = &overview->tenants.items[i];
+        table_text(&table, tenant->name);
+        table_number(&table, tenant->spending.tokens_per_min);
+        table_text(&table, FIGURE(token_limit, &tenant->limit, token_limit));
+        table_number(&table, tenant->spending.requests);
+        table_number(&table, tenant->spending.limited);
+        table_text(&table, wastes_prefill(overview, tenant->name) ? "wastes prefill" : "");
     }
     overview_print_table(context, &table);
 }
@@ -200,126 +180,141 @@ static bool is_address(const char *word, size_t len, const char *url)
     return host_len > 0 && host_len == strcspn(word, " :,") && strncmp(word, host, host_len) == 0;
 }
 
-/* State and reason, without the addresses by which like reasons differ. A new reference. */
-static json_t *kind_of(const json_t *item)
+/* A node or a worker. */
+struct subject {
+    const char *name, *url, *state, *reason;
+    uint64_t since_ms;
+};
+
+/* The subjects that are not ready for the same reason. */
+struct fault {
+    struct subject first;
+    json_t *names;
+    uint64_t oldest_ms;
+};
+
+struct faults {
+    struct gv_report_memory *memory;
+    struct fault *items;
+    size_t count;
+    json_t *places; /* of the items, by kind */
+};
+
+/* State and reason, without the addresses by which like reasons differ. */
+static const char *kind_of(struct gv_report_memory *memory, struct subject subject)
 {
     char reason[REASON_BYTES];
     size_t used = 0;
-    for (const char *word = text_of(item, "reason"); word[0] != '\0';) {
+    for (const char *word = subject.reason; word[0] != '\0';) {
         size_t len = strcspn(word, " ");
         len += word[len] == ' ';
-        if (!is_address(word, len, text_of(item, "url")) && used + len < sizeof reason) {
+        if (!is_address(word, len, subject.url) && used + len < sizeof reason) {
             memcpy(reason + used, word, len);
             used += len;
         }
         word += len;
     }
     reason[used] = '\0';
-    return json_sprintf("%s %s", text_of(item, "state"), reason);
+    return gv_report_print(memory, "%s %s", subject.state, reason);
 }
 
-/* `faults` has an array of items for each kind. */
-static void add_faults(json_t *faults, const json_t *items)
+static struct faults new_faults(struct gv_report_memory *memory, size_t room)
 {
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        json_t *item = json_array_get(items, i);
-        json_t *kind = is_ready(item) ? NULL : kind_of(item);
-        const char *key = json_string_value(kind);
-        if (key != NULL && json_object_get(faults, key) == NULL) {
-            json_object_set_new(faults, key, json_array());
-        }
-        json_array_append(json_object_get(faults, key), item);
-        json_decref(kind);
-    }
+    return (struct faults){
+        .memory = memory, .items = new_array(room, sizeof(struct fault)), .places = json_object()};
 }
 
-static void print_fault(const json_t *items, const char *noun, const char *name_member)
+static void add_fault(struct faults *faults, struct subject subject)
 {
-    const json_t *first = json_array_get(items, 0);
-    const char *state = text_of(first, "state");
-    const char *reason = text_of(first, "reason");
-    size_t count = json_array_size(items);
-    json_t *names = json_array();
-    uint64_t oldest_ms = 0;
-    for (size_t i = 0; i < count; i++) {
-        const json_t *item = json_array_get(items, i);
-        uint64_t age_ms = number_of(item, "since_ms");
-        oldest_ms = age_ms > oldest_ms ? age_ms : oldest_ms;
-        json_array_append_new(names, json_string(address_of(text_of(item, name_member))));
+    if (strcmp(subject.state, "ready") == 0) {
+        return;
     }
+    const char *kind = kind_of(faults->memory, subject);
+    const json_t *place = json_object_get(faults->places, kind);
+    size_t at = place != nullptr ? (size_t)json_integer_value(place) : faults->count++;
+    struct fault *fault = &faults->items[at];
+    if (place == nullptr) {
+        *fault = (struct fault){.first = subject, .names = json_array()};
+        json_object_set_new(faults->places, kind, json_integer((json_int_t)at));
+    }
+    json_array_append_new(fault->names, json_string(address_of(subject.name)));
+    fault->oldest_ms = subject.since_ms > fault->oldest_ms ? subject.since_ms : fault->oldest_ms;
+}
+
+static void print_fault(const struct fault *fault, const char *noun)
+{
+    const char *state = fault->first.state;
+    const char *reason = fault->first.reason;
+    size_t count = json_array_size(fault->names);
     char age[AGE_TEXT_BYTES] = "";
-    if (oldest_ms > 0) {
-        age_text(oldest_ms / 1000, age);
+    if (fault->oldest_ms > 0) {
+        age_text(fault->oldest_ms / 1000, age);
     }
     print_line(stdout, "%zu %s%s %s%s%s (%s)%s%s", count, noun, count == 1 ? "" : "s",
                strcmp(state, "not_ready") == 0 ? "not ready" : state,
-               oldest_ms == 0 ? ""
-               : count == 1   ? " for "
-                              : " for up to ",
-               age, gv_json_join(names, EXAMPLES).text, reason[0] != '\0' ? ": " : "", reason);
-    json_decref(names);
+               fault->oldest_ms == 0 ? ""
+               : count == 1          ? " for "
+                                     : " for up to ",
+               age, gv_json_join(fault->names, EXAMPLES).text, reason[0] != '\0' ? ": " : "",
+               reason);
 }
 
-/* The largest first. `faults` is moved. */
-static void print_faults(const struct context *context, json_t *faults, const char *noun,
-                         const char *name_member)
+/* The largest first. `faults` is freed. */
+static void print_faults(const struct context *context, struct faults faults, const char *noun)
 {
-    for (size_t line_count = 0;
-         json_object_size(faults) > 0 && (context->wide || line_count < FAULT_LINES);
-         line_count++) {
-        const char *largest = NULL;
-        size_t most = 0;
-        const char *key;
-        json_t *items;
-        json_object_foreach(faults, key, items)
-        {
-            if (largest == NULL || json_array_size(items) > most) {
-                largest = key;
-                most = json_array_size(items);
-            }
+    size_t line_count = 0;
+    for (; line_count < faults.count && (context->wide || line_count < FAULT_LINES); line_count++) {
+        struct fault *largest = faults.items;
+        GV_EACH (fault, faults) {
+            largest =
+                json_array_size(fault->names) > json_array_size(largest->names) ? fault : largest;
         }
-        print_fault(json_object_get(faults, largest), noun, name_member);
-        json_object_del(faults, largest);
+        print_fault(largest, noun);
+        json_array_clear(largest->names);
     }
-    if (json_object_size(faults) > 0) {
+    if (faults.count > line_count) {
         print_line(stdout, "%ss have %zu more kinds of fault; -o wide lists all", noun,
-                   json_object_size(faults));
+                   faults.count - line_count);
     }
-    json_decref(faults);
+    GV_EACH (fault, faults) {
+        json_decref(fault->names);
+    }
+    json_decref(faults.places);
+    free(faults.items);
 }
 
-void overview_print_faults(const struct context *context, const json_t *overview)
+void overview_print_faults(const struct context *context, struct overview *overview)
 {
-    const json_t *groups = json_object_get(overview, "groups");
-    json_t *nodes = json_object();
-    json_t *workers = json_object();
-    add_faults(nodes, json_object_get(overview, "nodes"));
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        add_faults(workers, json_object_get(json_array_get(groups, i), "workers"));
+    const struct gv_report_overview *report = &overview->report;
+    struct faults faults = new_faults(&overview->memory, report->nodes.count);
+    GV_EACH (node, report->nodes) {
+        add_fault(&faults, (struct subject){node->name, node->url, node->state,
+                                            gv_or_empty(node->reason), node->since_ms.value});
     }
-    print_faults(context, nodes, "node", "name");
-    print_faults(context, workers, "worker", "url");
+    print_faults(context, faults, "node");
+    size_t worker_count = 0;
+    GV_EACH (group, report->groups) {
+        worker_count += group->workers.count;
+    }
+    faults = new_faults(&overview->memory, worker_count);
+    GV_EACH (group, report->groups) {
+        GV_EACH (worker, group->workers) {
+            add_fault(&faults, (struct subject){worker->url, worker->url, worker->state,
+                                                worker->reason, worker->since_ms.value});
+        }
+    }
+    print_faults(context, faults, "worker");
 }
 
 /* ---- events and verdicts ---- */
 
-void overview_list_events(struct table *table, const json_t *events, size_t count_max)
+void overview_list_events(struct table *table, const struct gv_report_event_list *events,
+                          size_t count_max)
 {
-    static const char *const names[] = {"#AGE", "LEVEL", "#COUNT", ">EVENT", NULL};
-    table_init(table, names);
-    for (size_t i = 0; i < json_array_size(events) && i < count_max; i++) {
-        const json_t *event = json_array_get(events, i);
-        table_age(table, number_of(event, "age_ms") / 1000);
-        table_text(table, text_of(event, "level"));
-        table_number(table, number_of(event, "count"));
-        table_text(table, text_of(event, "text"));
+    COLUMNS_INIT(table, event, nullptr);
+    for (size_t i = 0; i < events->count && i < count_max; i++) {
+        COLUMNS_ADD(table, event, &events->items[i]);
     }
-}
-
-/* Nodes up to version 0.3.0 give only a text. */
-static const char *title_of(const json_t *alarm)
-{
-    return text_of(alarm, json_object_get(alarm, "title") != NULL ? "title" : "text");
 }
 
 void overview_print_part(const char *label, const char *text)
@@ -337,40 +332,34 @@ void overview_print_part(const char *label, const char *text)
     free(shown);
 }
 
-static void print_alarm(const json_t *alarm)
+static void print_alarm(const struct gv_report_finding *alarm)
 {
-    static const char *const parts[][2] = {
-        {"why:", "evidence"}, {"who:", "culprit"}, {"next:", "remedy"}};
     char more[64] = "";
-    if (number_of(alarm, "count") > 1) {
-        snprintf(more, sizeof more, " (and %" PRIu64 " more)", number_of(alarm, "count") - 1);
-    } else if (number_of(alarm, "since_ms") > 0) {
-        char age[AGE_TEXT_BYTES];
-        age_text(number_of(alarm, "since_ms") / 1000, age);
-        snprintf(more, sizeof more, " (for %s)", age);
+    if (alarm->count > 1) {
+        snprintf(more, sizeof more, " (and %" PRIu64 " more)", alarm->count - 1);
+    } else if (alarm->since_ms.value > 0) {
+        snprintf(more, sizeof more, " (for %s)", FIGURE(finding, alarm, since_ms));
     }
-    print_line(stdout, "%s: %s%s", text_of(alarm, "level"), title_of(alarm), more);
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-        overview_print_part(parts[i][0], text_of(alarm, parts[i][1]));
-    }
+    print_line(stdout, "%s: %s%s", alarm->level, alarm->title, more);
+    overview_print_part("why:", gv_or_empty(alarm->evidence));
+    overview_print_part("who:", gv_or_empty(alarm->culprit));
+    overview_print_part("next:", gv_or_empty(alarm->remedy));
 }
 
-static bool is_about_state(const json_t *alarm)
+static bool is_about_state(const struct gv_report_finding *alarm)
 {
-    const char *kind = text_of(alarm, "kind");
+    const char *kind = alarm->kind;
     /* The line of a worker's state has no room for the nodes that are at fault. */
-    bool is_of_worker = strcmp(kind, "worker") == 0 && text_of(alarm, "culprit")[0] == '\0';
+    bool is_of_worker = strcmp(kind, "worker") == 0 && gv_or_empty(alarm->culprit)[0] == '\0';
     return kind[0] == '\0' || is_of_worker || strncmp(kind, "node", 4) == 0 ||
            strcmp(kind, "version") == 0 || strcmp(kind, "incomplete") == 0;
 }
 
-void overview_print_alarms(const struct context *context, const json_t *alarms, bool is_brief)
+void overview_print_alarms(const struct context *context,
+                           const struct gv_report_finding_list *alarms, bool is_brief)
 {
     size_t count = 0;
-    size_t at;
-    json_t *alarm;
-    json_array_foreach(alarms, at, alarm)
-    {
+    GV_EACH (alarm, *alarms) {
         if (is_brief && is_about_state(alarm)) {
             continue;
         }
@@ -384,13 +373,12 @@ void overview_print_alarms(const struct context *context, const json_t *alarms, 
     }
 }
 
-struct headline overview_headline(const json_t *overview)
+struct headline overview_headline(const struct gv_report_finding_list *alarms, bool is_saturated)
 {
-    const json_t *worst = json_array_get(json_object_get(overview, "alarms"), 0);
     struct headline headline = {.word = "healthy"};
-    if (worst != NULL && strcmp(text_of(worst, "level"), "notice") != 0) {
-        headline.word = flag_of(overview, "saturated") ? "SATURATED" : "WARNING";
-        snprintf(headline.text, sizeof headline.text, "%.790s; ", title_of(worst));
+    if (alarms->count > 0 && strcmp(alarms->items[0].level, "notice") != 0) {
+        headline.word = is_saturated ? "SATURATED" : "WARNING";
+        snprintf(headline.text, sizeof headline.text, "%.790s; ", alarms->items[0].title);
     }
     return headline;
 }

@@ -1,66 +1,68 @@
 /*
- * overview.h - prints the parts of a node's overview that several commands show.
+ * overview.h - asks a node for its overview, and prints the parts that several commands show.
  *
- * Each part has a few lines however large the cluster is; -o wide lifts the limits. An overview of
- * an older node lacks some parts, and NULL lacks all.
+ * Each part has a few lines however large the cluster is; -o wide lifts the limits.
  */
 #ifndef GV_VINECTL_OVERVIEW_H
 #define GV_VINECTL_OVERVIEW_H
 
-#include "vinectl/table.h"
+#include "vinectl/columns.h"
 #include "vinectl/vinectl.h"
 
 #define OVERVIEW_PATH "/grapevine/v1/overview"
 
-enum unit {
-    UNIT_AMOUNT = 0,
-    UNIT_SHARE,
-    UNIT_MS
+struct overview {
+    struct gv_report_memory memory;
+    json_t *json; /* as the node sent it, with the fields of newer versions; NULL: it sent none */
+    struct gv_report_overview report; /* empty without `json` */
 };
 
-struct figure_text {
-    char text[32];
-};
+/** Decode `json`, which is moved and may be NULL. */
+void overview_init(struct overview *overview, json_t *json);
+void overview_deinit(struct overview *overview);
 
-/** A member of `json` for display; "-" if it is not known. One that "estimated" names begins with
- * ~. */
-struct figure_text figure(const json_t *json, const char *name, enum unit unit);
+/** A member of `json` for display; "-" if it is not known. */
+struct figure_text figure(const json_t *json, const char *name, enum gv_report_unit unit);
 
 /** Add that to a table, to be sorted by its value. */
-void overview_add_figure(struct table *table, const json_t *json, const char *name, enum unit unit);
+void overview_add_figure(struct table *table, const json_t *json, const char *name,
+                         enum gv_report_unit unit);
 
 #define SESSION_COUNTS_BYTES 192
 
 /** Write the counts of sessions by state as a line. Returns their sum. */
-uint64_t overview_describe_sessions(const json_t *counts, char text[SESSION_COUNTS_BYTES]);
-
-/** `url` without "http://". */
-const char *address_of(const char *url);
+uint64_t overview_describe_sessions(const struct gv_report_session_counts *counts,
+                                    char text[SESSION_COUNTS_BYTES]);
 
 /** Print `table` and an empty line if it has rows, and free it. */
 void overview_print_table(const struct context *context, struct table *table);
 
 /** A row for each model, the saturated ones first. */
-void overview_print_models(const struct context *context, const json_t *overview);
+void overview_print_models(const struct context *context,
+                           const struct gv_report_overview *overview);
 
 /** A line for each model with sessions: how many it has, and how many its engines carry. */
-void overview_print_capacity(const struct context *context, const json_t *overview);
+void overview_print_capacity(const struct context *context,
+                             const struct gv_report_overview *overview);
 
 /** The tenants that use the most tokens. */
-void overview_print_tenants(const struct context *context, const json_t *overview);
+void overview_print_tenants(const struct context *context,
+                            const struct gv_report_overview *overview);
 
 /** One line for all nodes, or workers, that are not ready for the same reason. */
-void overview_print_faults(const struct context *context, const json_t *overview);
+void overview_print_faults(const struct context *context, struct overview *overview);
 
-/** Begin `table` with the newest `count_max` of the array `events`. */
-void overview_list_events(struct table *table, const json_t *events, size_t count_max);
+/** Begin `table` with the newest `count_max` events. */
+void overview_list_events(struct table *table, const struct gv_report_event_list *events,
+                          size_t count_max);
 
 /** Print a part of a finding, wrapped beside its label. Nothing is printed for "". */
 void overview_print_part(const char *label, const char *text);
 
 /** Print each alarm with its evidence, culprit and remedy. `is_brief` leaves out those about the
  * states of nodes and workers, for a caller that prints these itself. */
-void overview_print_alarms(const struct context *context, const json_t *alarms, bool is_brief);
+void overview_print_alarms(const struct context *context,
+                           const struct gv_report_finding_list *alarms, bool is_brief);
 
 struct headline {
     const char *word; /* "SATURATED" or "WARNING"; "healthy" if there are only notices */
@@ -68,6 +70,6 @@ struct headline {
 };
 
 /** How the last line of a command begins, unless the command has found a fault. */
-struct headline overview_headline(const json_t *overview);
+struct headline overview_headline(const struct gv_report_finding_list *alarms, bool is_saturated);
 
 #endif

@@ -3,6 +3,7 @@
  */
 #include "vinectl/table.h"
 
+#include "grapevine/base/assert.h"
 #include "vinectl/vinectl.h"
 #include "vinectl/visible.h"
 
@@ -12,16 +13,21 @@
 #include <stdlib.h>
 #include <string.h>
 
+void table_add_column(struct table *table, const char *name)
+{
+    GV_ASSERT(table->columns < TABLE_COLUMNS_MAX);
+    table->is_number[table->columns] = name[0] == '#';
+    table->is_sentence[table->columns] = name[0] == '>';
+    table->titles[table->columns] =
+        visible_text(name[0] == '#' || name[0] == '>' ? name + 1 : name, GV_ENCODING_LINE);
+    table->columns += 1;
+}
+
 void table_init(struct table *table, const char *const *names)
 {
     *table = (struct table){.columns = 0};
     while (names[table->columns] != NULL && table->columns < TABLE_COLUMNS_MAX) {
-        const char *name = names[table->columns];
-        table->is_number[table->columns] = name[0] == '#';
-        table->is_sentence[table->columns] = name[0] == '>';
-        table->titles[table->columns] =
-            visible_text(name[0] == '#' || name[0] == '>' ? name + 1 : name, GV_ENCODING_LINE);
-        table->columns += 1;
+        table_add_column(table, names[table->columns]);
     }
 }
 

@@ -33,6 +33,9 @@ struct table {
 void table_init(struct table *table, const char *const *names);
 void table_deinit(struct table *table);
 
+/** Add a column, named as for table_init(), to a table without cells. */
+void table_add_column(struct table *table, const char *name);
+
 /** Add the next cell, row by row. "" and NULL are printed as "-". */
 void table_text(struct table *table, const char *text);
 void table_number(struct table *table, uint64_t number);

@@ -78,6 +78,8 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     for (const field of oldFields) {
       // The schema of this member has moved into "anyOf", since it now takes a list as well as a string.
       if (/queues\/abort\.post\.requestBody.*\.rid\.(type|minLength)/.test(field)) oldFields.delete(field);
+      // These objects were described only as a whole, and now list their members.
+      if (/schemas\.(Overview\.properties\.providers\.items\.(additionalProperties|description)|Report\.properties\.((attainment|overflow)\.additionalProperties: |tenants(\.additionalProperties){2}))/.test(field)) oldFields.delete(field);
     }
     await assertKept(oldFields, 400, async () => {
       // A report omits figures that are zero lately, and the test of another release may have flushed the engine's cache.

@@ -183,7 +183,7 @@ static inline double play_sessions(struct turn first, const char *role)
             }
         }
     }
-    CU_ASSERT(reusable > 0);
+    GV_ASSERT_THAT(reusable, >, 0);
     return cached / reusable;
 }
 

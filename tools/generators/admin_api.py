@@ -1,14 +1,15 @@
 """docs/reference/openapi.json, which a node also serves, and admin-api.md, which says the same as a page.
 
-Methods, paths and keys come from the table in src/admin/routes.c; the modules of admin/ describe each route. No page
-is made while a route or a query parameter has no description. tests/e2e/test_openapi.py holds real answers against it.
+Methods, paths and keys come from the table in src/admin/routes.c; the modules of admin/ describe each route, and
+include/grapevine/report/records/ the typed reports. No page is made while a route or a query parameter has no
+description. tests/e2e/test_openapi.py holds real answers against it.
 """
 
 import json
 import re
 from dataclasses import dataclass
 
-from .admin import cluster, doctor, monitoring, requests, sessions, training, workers
+from .admin import cluster, doctor, monitoring, reports, requests, sessions, training, workers
 from .admin.notation import JSON, Json, Operation, Refusal, anything, record, ref, text
 from .admin.page import render
 from .page import SourceError, Tree
@@ -35,7 +36,7 @@ SCHEMAS = {
     **requests.SCHEMAS,
     **cluster.SCHEMAS,
     **doctor.SCHEMAS,
-    **monitoring.SCHEMAS,
+    **reports.SCHEMAS,
     **sessions.SCHEMAS,
     **training.SCHEMAS,
     "Error": record(

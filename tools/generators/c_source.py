@@ -60,15 +60,18 @@ class Source:
         return found
 
 
-@functools.cache
-def sources(tree: Tree) -> list[Source]:
+def read_source(name: str, text: str) -> Source:
     def blank(found: re.Match[str]) -> str:
         return found[0] if found[0][0] in "\"'" else re.sub(r"[^\n]", " ", found[0])
 
+    return Source(name, text, re.sub(rf"{LITERAL}|{COMMENT}|\\(?=\n)", blank, text))
+
+
+@functools.cache
+def sources(tree: Tree) -> list[Source]:
     paths = [path for folder in ("include", "src") for path in (tree.root / folder).rglob("*")]
     names = sorted(str(path.relative_to(tree.root)) for path in paths if path.suffix in (".c", ".h", ".cc"))
-    texts = {name: tree.read(name) for name in names}
-    return [Source(name, text, re.sub(rf"{LITERAL}|{COMMENT}|\\(?=\n)", blank, text)) for name, text in texts.items()]
+    return [read_source(name, tree.read(name)) for name in names]
 
 
 def source(tree: Tree, name: str) -> Source:

@@ -8,6 +8,7 @@
 #ifndef GV_VERDICT_CATALOGUE_H
 #define GV_VERDICT_CATALOGUE_H
 
+#include "grapevine/report/report.h"
 #include "grapevine/verdict/json.h"
 
 enum gv_finding_id {
@@ -55,15 +56,25 @@ struct gv_finding {
     json_t *evidence; /* whole sentences, or NULL; as the next two */
     json_t *culprit;
     json_t *remedy;
+    struct gv_maybe_count since_ms;
 };
 
 const char *gv_severity_name(enum gv_severity severity);
 
-/** That of the member "level"; NOTICE if it is unknown. */
-enum gv_severity gv_severity_of(const json_t *finding);
+/** NOTICE if the name is unknown. */
+enum gv_severity gv_severity_named(const char *level);
+
+static inline enum gv_severity gv_severity_of(const struct gv_report_finding *finding)
+{
+    return gv_severity_named(finding->level);
+}
 
 /** Add a finding. One whose subject is there already raises the "count" of that. */
 void gv_findings_add(json_t *findings, struct gv_finding finding);
+
+/** The findings with their subjects, in the order in which they were added. */
+struct gv_report_named_finding_list gv_findings_report(struct gv_report_memory *memory,
+                                                       json_t *findings);
 
 /** The problem `id` of `subject`, at which `detail` was seen. A new reference, or NULL. */
 json_t *gv_observation_new(enum gv_finding_id id, const char *subject, const char *detail);

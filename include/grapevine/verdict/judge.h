@@ -27,26 +27,30 @@ struct gv_judge {
 void gv_judge_init(struct gv_judge *judge, json_t *findings, const json_t *nodes);
 void gv_judge_deinit(struct gv_judge *judge);
 
-/** Add the findings about the states of the workers in the "groups" of an overview. */
-void gv_judge_workers(json_t *findings, const json_t *groups);
+/** Add the findings about the states of the workers in the groups of an overview. */
+void gv_judge_workers(json_t *findings, const struct gv_report_group_list *groups);
 
 /**
- * Set "alarms", "state", "verdict", "saturated" and "summary" of an overview.
+ * Set the alarms, the state, the verdict and the summary of an overview.
  *
- * The "state" is for probes. It is "down" if no node takes requests, "degraded" with a fault of the
+ * The state is for probes. It is "down" if no node takes requests, "degraded" with a fault of the
  * catalogue or if `has_failures`, and otherwise "healthy", however busy the cluster is. The
- * "verdict" is for people, and says "saturated" or "warning" in place of "healthy".
+ * verdict is for people, and says "saturated" or "warning" in place of "healthy".
  */
-void gv_judge_conclude(const struct gv_judge *judge, bool has_failures, json_t *overview);
+void gv_judge_conclude(struct gv_report_memory *memory, const struct gv_judge *judge,
+                       bool has_failures, struct gv_report_overview *overview);
 
-/** A new array of the findings, the most severe first. It includes the "alarms" of a node's
- * `overview`, which may be NULL, except where this judge knows better. */
-json_t *gv_judge_list(const struct gv_judge *judge, const json_t *overview);
+/** The findings, the most severe first. They include the alarms of a node's `overview`, except
+ * where this judge knows better. */
+struct gv_report_finding_list gv_judge_list(struct gv_report_memory *memory,
+                                            const struct gv_judge *judge,
+                                            const struct gv_report_overview *overview);
 
-/** Why `vinectl status` fails, as a new string; NULL if it does not. It is used in probes, so of
- * the `overview` only what is critical counts, which failing workers are not. `worker_count` leaves
- * out drained workers. */
-json_t *gv_judge_complaint(const struct gv_judge *judge, const json_t *overview, size_t ready_count,
-                           size_t failing_count, size_t worker_count);
+/** Why `vinectl status` fails; "" if it does not. It is used in probes, so of the `overview` only
+ * what is critical counts, which failing workers are not. That is empty if no node gave one.
+ * `worker_count` leaves out drained workers. */
+const char *gv_judge_complaint(struct gv_report_memory *memory, const struct gv_judge *judge,
+                               const struct gv_report_overview *overview, size_t ready_count,
+                               size_t failing_count, size_t worker_count);
 
 #endif

@@ -200,6 +200,18 @@ static json_t *clients_json(const struct gv_admin_parts *parts)
     return json_pack("{s:o, s:o}", "connections", number(connections), "http2", number(http2));
 }
 
+static void set_queues(json_t *status, const struct gv_admin_parts *parts)
+{
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    struct gv_report_admission admission = gv_queue_state_report(&memory, parts->shared);
+    struct gv_report_saturation_list saturated = gv_pressures_saturated(&memory, parts->pressures);
+    json_object_set_new(status, "admission", GV_REPORT_ENCODE(&memory, admission, &admission));
+    json_object_set_new(status, "saturation",
+                        GV_REPORT_ENCODE_LIST(&memory, saturation, &saturated));
+    gv_report_memory_deinit(&memory);
+}
+
 void gv_cluster_api_status(const struct gv_admin_parts *parts,
                            const struct gv_admin_request *request, struct gv_response *response)
 {
@@ -232,8 +244,7 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
         json_object_set_new(json, "forest", tries_json(shared->tries));
         json_object_set_new(json, "counters", counters_json(&view));
         json_object_set_new(json, "clients", clients_json(parts));
-        json_object_set_new(json, "admission", gv_queue_state_json(shared));
-        json_object_set_new(json, "saturation", gv_pressures_saturated(parts->pressures));
+        set_queues(json, parts);
     }
     gv_registry_release(shared->registry, registry);
     gv_mesh_view_deinit(&view);
@@ -342,10 +353,11 @@ static void add_use(json_t *json, const struct gv_admin_parts *parts,
     json_object_set_new(json, "capacity_tokens", number(worker->capacity_tokens));
     json_object_set_new(json, "capacity_blocks",
                         number(gv_tries_worker_capacity(shared->tries, worker->index)));
-    gv_queue_state_add_worker(json, shared, worker);
-    json_t *report = gv_engine_report_json(parts, worker);
-    if (report != NULL) {
-        json_object_set_new(json, "engine", report);
+    struct gv_report_working_set working_set = gv_queue_state_working_set(shared, worker);
+    json_object_update_new(json, GV_REPORT_ENCODE(nullptr, working_set, &working_set));
+    struct gv_report_engine_load engine;
+    if (gv_engine_report_find(parts, worker, &engine)) {
+        json_object_set_new(json, "engine", GV_REPORT_ENCODE(nullptr, engine_load, &engine));
     }
     json_object_set_new(json, "blocks", number(blocks));
 }

@@ -343,16 +343,15 @@ static json_t *load_of(const struct gv_fan_out_reply *reply)
     json_t *parsed =
         gv_fan_out_reply_is_ok(reply) ? gv_engine_api_parse(gv_buf_slice(&reply->body)) : NULL;
     json_t *ranks = json_is_array(parsed) ? parsed : json_object_get(parsed, "loads");
-    json_t *report = gv_engine_report_json(reply->fan_out->parts, reply->worker);
-    json_t *known = json_object_get(report, "used_tokens"); /* of the last load poll */
+    struct gv_report_engine_load report = {}; /* of the last load poll */
+    bool has_report = gv_engine_report_find(reply->fan_out->parts, reply->worker, &report);
     json_int_t used = used_tokens(ranks);
-    bool is_fresh = json_is_false(json_object_get(report, "stale"));
-    used = used < 0 && is_fresh && known != NULL ? json_integer_value(known) : used;
-    json_t *load = json_pack("{s:s, s:I}", "worker", reply->worker->url, "load", used);
-    if (load != NULL && report != NULL) {
-        json_object_set(load, "engine", report);
-    }
-    json_decref(report);
+    used = used < 0 && !report.stale && report.used_tokens.is_known
+               ? (json_int_t)report.used_tokens.value
+               : used;
+    json_t *load =
+        json_pack("{s:s, s:I, s:o*}", "worker", reply->worker->url, "load", used, "engine",
+                  has_report ? GV_REPORT_ENCODE(nullptr, engine_load, &report) : nullptr);
     if (load != NULL && ranks != NULL) {
         json_object_set(load, "details", ranks);
     }

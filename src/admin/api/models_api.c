@@ -24,7 +24,11 @@ static void add_need(const struct gv_demand *demand, const char *model, json_t *
             json_object_set_new(json, "engines_needed", json_integer(sum));
         }
     }
-    json_object_set_new(json, "ttft_estimate", gv_targets_estimate(demand, model));
+    struct gv_report_ttft_estimate estimate;
+    if (gv_targets_estimate(demand, model, &estimate)) {
+        json_object_set_new(json, "ttft_estimate",
+                            GV_REPORT_ENCODE(nullptr, ttft_estimate, &estimate));
+    }
 }
 
 /* By the name of each known model: its workers, the ready ones, and the engines that it needs. */

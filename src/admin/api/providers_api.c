@@ -60,70 +60,97 @@ json_t *gv_providers_sum_up_rejections(const struct gv_provider_model *model,
                         last->param[0] != '\0' ? ", param " : "", last->param);
 }
 
-static json_t *describe_rejections(const struct gv_provider_model *model, uint64_t wall_ms)
+static const struct gv_report_rejections *describe_rejections(struct gv_report_memory *memory,
+                                                              const struct gv_provider_model *model,
+                                                              uint64_t wall_ms)
 {
     struct gv_provider_rejections rejections = gv_provider_rejections(model, wall_ms);
     const struct gv_provider_rejection *last = &rejections.last;
     if (rejections.rejected_count == 0) {
-        return json_null();
+        return nullptr;
     }
-    return json_pack("{s:i, s:i, s:i, s:s, s:s, s:f, s:o}", "count", (int)rejections.rejected_count,
-                     "requests", (int)rejections.request_count, "status", (int)last->status, "code",
-                     last->code, "param", last->param, "age_secs",
-                     wall_ms > last->at_ms ? (double)(wall_ms - last->at_ms) / 1000 : 0.0,
-                     "summary", gv_providers_sum_up_rejections(model, &rejections));
+    json_t *summary = gv_report_keep(memory, gv_providers_sum_up_rejections(model, &rejections));
+    const struct gv_report_rejections described = {
+        .count = rejections.rejected_count,
+        .requests = rejections.request_count,
+        .status = last->status,
+        .code = gv_report_print(memory, "%s", last->code),
+        .param = gv_report_print(memory, "%s", last->param),
+        .age_secs = wall_ms > last->at_ms ? (double)(wall_ms - last->at_ms) / 1000 : 0,
+        .summary = gv_or_empty(json_string_value(summary))};
+    return GV_REPORT_COPY(memory, &described);
 }
 
-static json_t *describe_model(const struct gv_proxy_shared *shared,
-                              const struct gv_registry_view *view,
-                              const struct gv_provider_model *model)
+static struct gv_report_provider_model describe_model(struct gv_report_memory *memory,
+                                                      const struct gv_proxy_shared *shared,
+                                                      const struct gv_registry_view *view,
+                                                      const struct gv_provider_model *model)
 {
     uint64_t wall_ms = gv_clock_wall_ms();
     struct gv_provider_condition condition = gv_provider_condition(model, wall_ms);
     struct state state = state_of(shared, view, model, condition.pause);
     struct gv_load load = gv_load_get(shared->load, model->worker.index);
     uint64_t pause_ms = condition.pause != GV_PAUSE_NONE ? condition.resumes_at_ms - wall_ms : 0;
-    json_t *wait = condition.reported_at_ms > 0
-                       ? json_real((double)gv_provider_wait_ms(model, wall_ms) / 1000)
-                       : json_null();
-    return json_pack("{s:s, s:s, s:s, s:s, s:f, s:o, s:I, s:s, s:o}", "name", model->name,
-                     "remote_name", model->remote, "state", state.name, "advice", state.advice,
-                     "resumes_in_secs", (double)pause_ms / 1000, "expected_wait_secs", wait,
-                     "in_flight", (json_int_t)load.own_count + (json_int_t)load.remote_count,
-                     "kind", gv_provider_kind_of_model(model->provider->dialect, model->remote),
-                     "rejections", describe_rejections(model, wall_ms));
+    return (struct gv_report_provider_model){
+        .name = gv_report_print(memory, "%s", model->name),
+        .remote_name = gv_report_print(memory, "%s", model->remote),
+        .state = state.name,
+        .advice = state.advice,
+        .resumes_in_secs = (double)pause_ms / 1000,
+        .expected_wait_secs =
+            condition.reported_at_ms > 0
+                ? gv_known_number((double)gv_provider_wait_ms(model, wall_ms) / 1000)
+                : (struct gv_maybe_number){},
+        .in_flight = (uint64_t)load.own_count + load.remote_count,
+        .kind = gv_provider_kind_of_model(model->provider->dialect, model->remote),
+        .rejections = describe_rejections(memory, model, wall_ms)};
 }
 
-static json_t *describe_provider(const struct gv_proxy_shared *shared,
-                                 const struct gv_registry_view *view,
-                                 const struct gv_provider *provider)
+/* The texts are copied, because they belong to the view. */
+static struct gv_report_provider describe_provider(struct gv_report_memory *memory,
+                                                   const struct gv_proxy_shared *shared,
+                                                   const struct gv_registry_view *view,
+                                                   const struct gv_provider *provider)
 {
-    json_t *models = json_array();
+    struct gv_report_provider described = {
+        .name = gv_report_print(memory, "%s", provider->name),
+        .url = gv_report_print(memory, "%s", provider->url),
+        .is_peer = provider->is_peer,
+        .has_key = provider->key != nullptr,
+        .proxy = provider->proxy != nullptr
+                     ? gv_report_print(memory, "%s", provider->proxy->uri.authority)
+                     : nullptr};
     for (uint32_t i = 0; i < view->providers->model_count; i++) {
         if (view->providers->models[i]->provider == provider) {
-            json_array_append_new(models, describe_model(shared, view, view->providers->models[i]));
+            struct gv_report_provider_model model =
+                describe_model(memory, shared, view, view->providers->models[i]);
+            GV_REPORT_APPEND(memory, &described.models, &model);
         }
     }
-    return json_pack("{s:s, s:s, s:b, s:b, s:s?, s:o}", "name", provider->name, "url",
-                     provider->url, "is_peer", provider->is_peer, "has_key", provider->key != NULL,
-                     "proxy", provider->proxy != NULL ? provider->proxy->uri.authority : NULL,
-                     "models", models);
+    return described;
 }
 
-json_t *gv_providers_state(const struct gv_proxy_shared *shared)
+struct gv_report_provider_list gv_providers_state(struct gv_report_memory *memory,
+                                                  const struct gv_proxy_shared *shared)
 {
-    json_t *list = json_array();
+    struct gv_report_provider_list list = {};
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
     for (uint32_t i = 0; view->providers != NULL && i < view->providers->count; i++) {
-        json_array_append_new(list, describe_provider(shared, view, view->providers->list[i]));
+        struct gv_report_provider provider =
+            describe_provider(memory, shared, view, view->providers->list[i]);
+        GV_REPORT_APPEND(memory, &list, &provider);
     }
     gv_registry_release(shared->registry, view);
-    return json_pack("{s:o}", "providers", list);
+    return list;
 }
 
 void gv_providers_api_get(const struct gv_admin_parts *parts,
                           const struct gv_admin_request *request, struct gv_response *response)
 {
     (void)request;
-    gv_response_json(response, 200, gv_providers_state(parts->shared));
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    const struct gv_report_providers report = {gv_providers_state(&memory, parts->shared)};
+    gv_response_json(response, 200, GV_REPORT_ENCODE(&memory, providers, &report));
+    gv_report_memory_deinit(&memory);
 }

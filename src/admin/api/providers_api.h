@@ -5,8 +5,9 @@
 #include "admin/admin_internal.h"
 #include "grapevine/routing/workers/providers.h"
 
-/** The answer of the route, which the caller owns. It has no key and no password. */
-json_t *gv_providers_state(const struct gv_proxy_shared *shared);
+/** It has no key and no password. */
+struct gv_report_provider_list gv_providers_state(struct gv_report_memory *memory,
+                                                  const struct gv_proxy_shared *shared);
 
 void gv_providers_api_get(const struct gv_admin_parts *parts,
                           const struct gv_admin_request *request, struct gv_response *response);

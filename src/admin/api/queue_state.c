@@ -1,7 +1,6 @@
 /* queue_state.c - see queue_state.h. */
 #include "admin/api/queue_state.h"
 
-#include "admin/dashboard/dashboard.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/admission/queues.h"
 
@@ -14,7 +13,6 @@
 enum state {
     STATE_ON = 0,
     STATE_OFF,
-    STATE_SUSPENDED,
     STATE_UNSIZED,
     STATE_COUNT
 };
@@ -25,8 +23,6 @@ static const struct {
 } states[STATE_COUNT] = {
     [STATE_ON] = {"on", ""},
     [STATE_OFF] = {"off", "Admission control is off (--admission): no request is queued."},
-    [STATE_SUSPENDED] = {"suspended", "Admission control is suspended while a node of version "
-                                      "0.2.0 or older is a member: no request is queued."},
     [STATE_UNSIZED] =
         {"unsized", "No worker has a prefix cache of a known size: admission control assumes one."},
 };
@@ -51,31 +47,24 @@ static struct admission admission_of(const struct gv_proxy_shared *shared)
     gv_registry_release(shared->registry, view);
     if (shared->queues == NULL || shared->config->admission_off != 0) {
         admission.state = STATE_OFF;
-    } else if (gv_queues_are_suspended(shared->queues)) {
-        admission.state = STATE_SUSPENDED;
     } else if (admission.ready_count > 0 && admission.unsized_count == admission.ready_count) {
         admission.state = STATE_UNSIZED;
     }
     return admission;
 }
 
-static json_t *note_json(struct admission admission)
+static const char *note_of(struct gv_report_memory *memory, struct admission admission)
 {
     if (admission.state == STATE_ON && admission.unsized_count > 0) {
-        return json_sprintf("Admission control assumes a size at %u of %u workers: they have no "
-                            "prefix cache of a known size.",
-                            admission.unsized_count, admission.ready_count);
+        return gv_report_print(memory,
+                               "Admission control assumes a size at %u of %u workers: they have no "
+                               "prefix cache of a known size.",
+                               admission.unsized_count, admission.ready_count);
     }
-    return json_string(states[admission.state].note);
+    return states[admission.state].note;
 }
 
 /* ---- working sets ---- */
-
-struct working_set {
-    uint64_t blocks;
-    double share, limit_share; /* of the worker's capacity */
-    uint32_t horizon_ms;
-};
 
 static uint64_t running_blocks(const struct gv_swapper *swapper, uint32_t index)
 {
@@ -118,41 +107,21 @@ static struct gv_working_set measure_ranks(const struct gv_swapper *swapper,
     return sum;
 }
 
-/* `worker` may be a rank. false: the size is not known. */
-static bool find_working_set(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
-                             struct working_set *set)
+struct gv_report_working_set gv_queue_state_working_set(const struct gv_proxy_shared *shared,
+                                                        const struct gv_worker *worker)
 {
     uint64_t capacity = gv_tries_worker_capacity(shared->tries, worker->index);
     if (!gv_load_belief(shared->load, worker->index).is_sized || capacity == 0) {
-        return false;
+        return (struct gv_report_working_set){};
     }
     const struct gv_swapper swapper = {shared->tries, shared->load, shared->config->block_bytes};
     struct gv_working_set found = worker->rank_count > 0 ? measure_ranks(&swapper, worker)
                                                          : measure_target(&swapper, worker->index);
-    *set = (struct working_set){.blocks = found.blocks,
-                                .share = (double)found.blocks / (double)capacity,
-                                .limit_share = (double)found.limit / (double)capacity,
-                                .horizon_ms = found.horizon_s * 1000};
-    return true;
-}
-
-void gv_queue_state_add_worker(json_t *json, const struct gv_proxy_shared *shared,
-                               const struct gv_worker *worker)
-{
-    struct working_set set;
-    if (find_working_set(shared, worker, &set)) {
-        json_object_set_new(json, "working_set_blocks", json_integer((json_int_t)set.blocks));
-        json_object_set_new(json, "working_set_share", json_real(set.share));
-        json_object_set_new(json, "working_set_limit_share", json_real(set.limit_share));
-        json_object_set_new(json, "horizon_ms", json_integer(set.horizon_ms));
-    }
-}
-
-double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
-                                    const struct gv_worker *worker)
-{
-    struct working_set set;
-    return find_working_set(shared, worker, &set) ? set.share : 0;
+    return (struct gv_report_working_set){
+        .working_set_blocks = gv_known_count(found.blocks),
+        .working_set_share = gv_known_number((double)found.blocks / (double)capacity),
+        .working_set_limit_share = gv_known_number((double)found.limit / (double)capacity),
+        .horizon_ms = gv_known_count((uint64_t)found.horizon_s * 1000)};
 }
 
 /* ---- queues ---- */
@@ -185,81 +154,108 @@ static struct gv_queue_view *take_views(const struct gv_proxy_shared *shared, ui
     return views;
 }
 
-static json_t *tenants_json(const struct gv_proxy_shared *shared, const char *key)
+static struct gv_report_queue describe_queue(struct gv_report_memory *memory,
+                                             const struct gv_proxy_shared *shared,
+                                             const struct gv_queue_view *view)
 {
-    struct gv_flow_view flows[GV_QUEUE_STATE_FLOWS_MAX];
-    uint32_t count =
-        gv_queues_flows(shared->queues, key, gv_clock_wall_ms(), flows, GV_QUEUE_STATE_FLOWS_MAX);
-    json_t *json = json_array();
-    for (const struct gv_flow_view *flow = flows; flow < flows + count; flow++) {
-        json_array_append_new(json, json_pack("{s:o, s:s, s:f, s:I, s:I, s:I}", "tenant",
-                                              gv_dashboard_text(flow->tenant), "class",
-                                              gv_priority_name(flow->priority), "weight",
-                                              flow->weight, "waiting", (json_int_t)flow->waiting,
-                                              "longest_wait_ms", (json_int_t)flow->longest_ms,
-                                              "served_tokens", (json_int_t)flow->served_tokens));
-    }
-    return json;
-}
-
-static json_t *queue_json(const struct gv_proxy_shared *shared, const struct gv_queue_view *view)
-{
-    json_t *classes = json_object();
+    struct gv_report_queue queue = {.key = gv_report_text(memory, view->key),
+                                    .waiting = total_of(view->all),
+                                    .waiting_here = total_of(view->own),
+                                    .longest_wait_ms = view->longest_ms,
+                                    .reason = gv_hold_name(view->reason),
+                                    .why = gv_hold_meaning(view->reason)};
     for (enum gv_priority priority = 0; priority < GV_PRIORITY_COUNT; priority++) {
-        json_object_set_new(classes, gv_priority_name(priority), json_integer(view->all[priority]));
+        const struct gv_report_named_count class = {gv_priority_name(priority),
+                                                    view->all[priority]};
+        GV_REPORT_APPEND(memory, &queue.classes, &class);
     }
-    json_t *json = json_object();
-    json_object_set_new(json, "key", gv_dashboard_text(view->key));
-    json_object_set_new(json, "waiting", json_integer((json_int_t)total_of(view->all)));
-    json_object_set_new(json, "waiting_here", json_integer((json_int_t)total_of(view->own)));
-    json_object_set_new(json, "classes", classes);
-    json_object_set_new(json, "longest_wait_ms", json_integer((json_int_t)view->longest_ms));
-    json_object_set_new(json, "reason", json_string(gv_hold_name(view->reason)));
-    json_object_set_new(json, "why", json_string(gv_hold_meaning(view->reason)));
-    json_object_set_new(json, "tenants", tenants_json(shared, view->key));
-    return json;
+    struct gv_flow_view flows[GV_QUEUE_STATE_FLOWS_MAX];
+    uint32_t count = gv_queues_flows(shared->queues, view->key, gv_clock_wall_ms(), flows,
+                                     GV_QUEUE_STATE_FLOWS_MAX);
+    for (const struct gv_flow_view *flow = flows; flow < flows + count; flow++) {
+        const struct gv_report_waiting_tenant tenant = {.tenant =
+                                                            gv_report_text(memory, flow->tenant),
+                                                        .class = gv_priority_name(flow->priority),
+                                                        .waiting = flow->waiting,
+                                                        .longest_wait_ms = flow->longest_ms,
+                                                        .weight = flow->weight,
+                                                        .served_tokens = flow->served_tokens};
+        GV_REPORT_APPEND(memory, &queue.tenants, &tenant);
+    }
+    return queue;
 }
 
-json_t *gv_queue_state_json(const struct gv_proxy_shared *shared)
+struct gv_report_admission gv_queue_state_report(struct gv_report_memory *memory,
+                                                 const struct gv_proxy_shared *shared)
 {
+    struct admission admission = admission_of(shared);
+    struct gv_report_admission report = {.state = states[admission.state].name,
+                                         .note = note_of(memory, admission)};
     uint32_t count;
     struct gv_queue_view *views = take_views(shared, &count);
-    if (views == NULL) {
-        return NULL;
-    }
-    uint64_t waiting = 0, waiting_here = 0;
-    json_t *queues = json_array();
+    memory->has_failed = memory->has_failed || views == nullptr;
     for (uint32_t i = 0; i < count; i++) {
         if (total_of(views[i].all) > 0) {
-            waiting += total_of(views[i].all);
-            waiting_here += total_of(views[i].own);
-            json_array_append_new(queues, queue_json(shared, &views[i]));
+            struct gv_report_queue queue = describe_queue(memory, shared, &views[i]);
+            report.waiting += queue.waiting;
+            report.waiting_here += queue.waiting_here;
+            GV_REPORT_APPEND(memory, &report.queues, &queue);
         }
     }
     gv_mem_free(GV_MEM_GENERAL, views);
-    struct admission admission = admission_of(shared);
-    return json_pack("{s:s, s:o, s:I, s:I, s:o}", "state", states[admission.state].name, "note",
-                     note_json(admission), "waiting", (json_int_t)waiting, "waiting_here",
-                     (json_int_t)waiting_here, "queues", queues);
+    return report;
+}
+
+static enum gv_priority class_of(const struct gv_report_waiting_tenant *tenant)
+{
+    enum gv_priority priority = 0;
+    while (priority < GV_PRIORITY_COUNT && strcmp(gv_priority_name(priority), tenant->class) != 0) {
+        priority++;
+    }
+    return priority;
+}
+
+static bool is_listed_before(const void *first, const void *second)
+{
+    const struct gv_report_waiting_tenant *a = first;
+    const struct gv_report_waiting_tenant *b = second;
+    return class_of(a) != class_of(b) ? class_of(a) < class_of(b) : a->waiting > b->waiting;
+}
+
+void gv_queue_state_take_tenants(struct gv_report_memory *memory,
+                                 struct gv_report_admission *admission,
+                                 const struct gv_report_admission *sums)
+{
+    GV_EACH (queue, admission->queues) {
+        queue->tenants = (struct gv_report_waiting_tenant_list){};
+        GV_EACH (sum, sums->queues) {
+            for (size_t i = 0; i < sum->tenants.count && strcmp(sum->key, queue->key) == 0; i++) {
+                GV_REPORT_INSERT(memory, &queue->tenants, &sum->tenants.items[i], is_listed_before,
+                                 GV_QUEUE_STATE_FLOWS_MAX);
+            }
+        }
+    }
 }
 
 void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
     (void)request;
-    json_t *json = gv_queue_state_json(parts->shared);
-    json_object_set_new(json, "node", json_string(parts->shared->node_name));
-    gv_response_json(response, 200, json);
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    const struct gv_report_node_admission report = {gv_queue_state_report(&memory, parts->shared),
+                                                    parts->shared->node_name};
+    gv_response_json(response, 200, GV_REPORT_ENCODE(&memory, node_admission, &report));
+    gv_report_memory_deinit(&memory);
 }
 
 /* ---- metrics ---- */
 
 GV_METRIC(state_family, GAUGE, "gv_queue_state",
-          "1 for the state of admission control: on, off, suspended for an old node, or unsized "
-          "while no cache has a known size.",
+          "1 for the state of admission control: on, off, or unsized while "
+          " no cache has a known size.",
           .labels = {"state"},
-          .remark = "`off` means `--admission off`. While it is `suspended`, a node of version "
-                    "0.2.0 or older has been a member for 5 s, and nothing is queued. While it is "
+          .remark = "`off` means `--admission off`. While it is "
                     "`unsized`, admission control assumes a size.");
 GV_METRIC(waiting_family, GAUGE, "gv_queue_waiting",
           "Requests queued by admission control, at this node or in the whole cluster.",
@@ -341,11 +337,11 @@ static void copy_working_sets(const struct gv_proxy_shared *shared)
     gv_metric_retain(&limit_family, is_sized, &(struct sizes){view, shared->load});
     gv_metric_retain(&horizon_family, is_sized, &(struct sizes){view, shared->load});
     for (uint32_t i = 0; i < view->count; i++) {
-        struct working_set set;
-        if (find_working_set(shared, &view->workers[i], &set)) {
-            SET(working_set_family, set.share, view->workers[i].url);
-            SET(limit_family, set.limit_share, view->workers[i].url);
-            SET(horizon_family, (double)set.horizon_ms / 1000, view->workers[i].url);
+        struct gv_report_working_set set = gv_queue_state_working_set(shared, &view->workers[i]);
+        if (set.working_set_share.is_known) {
+            SET(working_set_family, set.working_set_share.value, view->workers[i].url);
+            SET(limit_family, set.working_set_limit_share.value, view->workers[i].url);
+            SET(horizon_family, (double)set.horizon_ms.value / 1000, view->workers[i].url);
         }
     }
     gv_registry_release(shared->registry, view);

@@ -1,5 +1,5 @@
 /*
- * queue_state.h - who waits for room at a worker, for how long and for what; as JSON and as
+ * queue_state.h - who waits for room at a worker, for how long and for what; as a report and as
  * metrics.
  *
  * Counts and times are those of the whole cluster, which the notices of the other nodes bring.
@@ -14,17 +14,19 @@
  * the most requests are shown. */
 #define GV_QUEUE_STATE_FLOWS_MAX 16u
 
-/** The answer of GET /grapevine/v1/queues, with the queues in which requests wait. A new
- * reference, or NULL. */
-json_t *gv_queue_state_json(const struct gv_proxy_shared *shared);
+/** The state of admission control, with the queues in which requests wait. */
+struct gv_report_admission gv_queue_state_report(struct gv_report_memory *memory,
+                                                 const struct gv_proxy_shared *shared);
 
-/** Add the working set of a worker and its horizon to its object, if its size is known. */
-void gv_queue_state_add_worker(json_t *json, const struct gv_proxy_shared *shared,
-                               const struct gv_worker *worker);
+/** Replace the tenants of each queue by those of `sums`, the merged reports of all nodes: by class,
+ * then the most requests first. */
+void gv_queue_state_take_tenants(struct gv_report_memory *memory,
+                                 struct gv_report_admission *admission,
+                                 const struct gv_report_admission *sums);
 
-/** The working set of a worker as a share of its cache; 0 if that size is not known. */
-double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
-                                    const struct gv_worker *worker);
+/** Of a worker or a rank. Its figures are unknown while the size of the cache is. */
+struct gv_report_working_set gv_queue_state_working_set(const struct gv_proxy_shared *shared,
+                                                        const struct gv_worker *worker);
 
 /** GET /grapevine/v1/queues. */
 void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,

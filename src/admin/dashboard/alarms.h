@@ -14,11 +14,12 @@ struct gv_symptoms {
 
 void gv_symptoms_init(struct gv_symptoms *symptoms);
 void gv_symptoms_deinit(struct gv_symptoms *symptoms);
-void gv_symptoms_add(struct gv_symptoms *symptoms, const json_t *report);
+void gv_symptoms_add(struct gv_symptoms *symptoms, const struct gv_report_part *report);
 
-/** Set "state", "verdict", "failing", "saturated", "summary" and "alarms" of `overview` from its
- * other members. */
-void gv_alarms_summarize(json_t *overview, const struct gv_figures *per_second,
+/** Set the state, the verdict, the summary and the alarms of `overview` from its other fields.
+ * `nodes` are those of verdict/judge.h. */
+void gv_alarms_summarize(struct gv_report_memory *memory, struct gv_report_overview *overview,
+                         const json_t *nodes, const struct gv_figures *per_second,
                          const struct gv_symptoms *symptoms);
 
 #endif

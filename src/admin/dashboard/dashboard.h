@@ -24,12 +24,14 @@ bool gv_dashboard_redirect(const struct gv_admin_request *, struct gv_response *
 /* report.c */
 void gv_dashboard_report(const struct gv_admin_parts *, const struct gv_admin_request *,
                          struct gv_response *);
-/** The report of this node. A new reference, or NULL. */
-json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history);
-/** Add the sessions, causes of prefill and options, which only viewers need, to a report, and
- * return it. */
-json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *report,
-                                  const struct gv_prefill_query *query);
+/** The report of this node. */
+struct gv_report_part gv_dashboard_own_report(struct gv_report_memory *memory,
+                                              const struct gv_admin_parts *parts);
+/** Add what only viewers need to that: the sessions, the causes of prefill, the options, and on
+ * request the history. */
+void gv_dashboard_add_details(struct gv_report_memory *memory, const struct gv_admin_parts *parts,
+                              const struct gv_prefill_query *query, bool with_history,
+                              struct gv_report_part *report);
 /** Read the parameters prefill_secs and prefill_sender. false: `response` has the refusal. */
 bool gv_dashboard_prefill_query(const struct gv_admin_request *request,
                                 struct gv_prefill_query *query, struct gv_response *response);

@@ -1,6 +1,8 @@
 /* events.c - see events.h. */
 #include "admin/dashboard/events.h"
 
+#include "grapevine/verdict/json.h"
+
 void gv_events_init(struct gv_events *events)
 {
     *events = (struct gv_events){.conditions = json_object(), .entries = json_array()};
@@ -97,16 +99,17 @@ int64_t gv_events_age_ms(const struct gv_events *events, const char *subject, ui
     return condition != NULL ? (json_int_t)now_ms - integer(condition, "at_ms") : -1;
 }
 
-json_t *gv_events_json(const struct gv_events *events, uint64_t now_ms)
+struct gv_report_event_list gv_events_report(struct gv_report_memory *memory,
+                                             const struct gv_events *events, uint64_t now_ms)
 {
-    json_t *list = json_array();
+    struct gv_report_event_list list = {};
     for (size_t i = 0; i < json_array_size(events->entries); i++) {
         const json_t *entry = json_array_get(events->entries, i);
-        json_array_append_new(list, json_pack("{s:I, s:O, s:O, s:I}", "age_ms",
-                                              (json_int_t)now_ms - integer(entry, "at_ms"), "level",
-                                              json_object_get(entry, "level"), "text",
-                                              json_object_get(entry, "text"), "count",
-                                              integer(entry, "count")));
+        const struct gv_report_event event = {.age_ms = now_ms - (uint64_t)integer(entry, "at_ms"),
+                                              .level = gv_json_text(entry, "level"),
+                                              .count = (uint64_t)integer(entry, "count"),
+                                              .text = gv_json_text(entry, "text")};
+        GV_REPORT_APPEND(memory, &list, &event);
     }
     return list;
 }

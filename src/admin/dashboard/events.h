@@ -8,8 +8,7 @@
 #ifndef GV_ADMIN_DASHBOARD_EVENTS_H
 #define GV_ADMIN_DASHBOARD_EVENTS_H
 
-#include <jansson.h>
-#include <stdint.h>
+#include "grapevine/report/report.h"
 
 /* Limit of monitoring: Events that a node keeps for `vinectl events` and the dashboard. Beyond: The
  * oldest is dropped. */
@@ -37,7 +36,8 @@ void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_m
 /** For how long a condition of `subject` has held, of whatever kind. -1: none holds. */
 int64_t gv_events_age_ms(const struct gv_events *events, const char *subject, uint64_t now_ms);
 
-/** "age_ms", "level", "text" and "count" of each entry, newest first. A new reference. */
-json_t *gv_events_json(const struct gv_events *events, uint64_t now_ms);
+/** The entries, newest first. They borrow from `events` until its next step. */
+struct gv_report_event_list gv_events_report(struct gv_report_memory *memory,
+                                             const struct gv_events *events, uint64_t now_ms);
 
 #endif

@@ -3,6 +3,8 @@
 
 #include "grapevine/base/metric.h"
 
+#define WINDOW_MS_MIN 1000 /* the first request of a new node is no rate of hundreds */
+
 /* A bucket is named by its upper bound. */
 static const char *const names[] = {"requests",
                                     "failed",
@@ -84,62 +86,70 @@ double gv_figures_quantile_ms(const double *bounds, size_t count, const double *
     return lower;
 }
 
-static void set_share(json_t *json, const char *name, double part, double whole)
+double gv_figures_per_window(uint64_t window_ms)
 {
-    if (whole > 0) {
-        json_object_set_new(json, name, json_real(part < whole ? part / whole : 1));
-    }
+    return 1000.0 / (double)(window_ms > WINDOW_MS_MIN ? window_ms : WINDOW_MS_MIN);
+}
+
+static struct gv_maybe_number share_of(double part, double whole)
+{
+    return whole > 0 ? gv_known_number(part < whole ? part / whole : 1)
+                     : (struct gv_maybe_number){};
 }
 
 /* Mark the figure `name` if no engine has reported a `part` of the tokens behind it. */
-static void set_estimated(json_t *json, const char *name, double part, double whole)
+static void mark_estimate(struct gv_report_memory *memory, struct gv_report_traffic *traffic,
+                          const char *name, double part, double whole)
 {
-    if (part > 0) {
-        json_object_update_missing_new(json, json_pack("{s:{}}", "estimated"));
-        set_share(json_object_get(json, "estimated"), name, part, whole);
+    const struct gv_report_named_number mark = {name, share_of(part, whole).value};
+    if (part > 0 && whole > 0) {
+        GV_REPORT_APPEND(memory, &traffic->estimated, &mark);
     }
 }
 
 /* An engine may report hits in one API and not in another. The clients of the two differ, so the
  * reported hits cannot stand for all, and predictions fill the gap. */
-static void set_hit_rate(json_t *json, const double *of)
+static void set_hit_rate(struct gv_report_memory *memory, struct gv_report_traffic *traffic,
+                         const double *of)
 {
     double reported = of[GV_FIGURE_CACHEABLE_TOKENS];
     if (reported > 0) {
-        set_share(json, "hit_rate", of[GV_FIGURE_CACHED_TOKENS] + of[GV_FIGURE_ESTIMATED_HITS],
-                  reported + of[GV_FIGURE_ESTIMATED_QUERIES]);
-        set_estimated(json, "hit_rate", of[GV_FIGURE_INPUT_TOKENS] - reported,
-                      of[GV_FIGURE_INPUT_TOKENS]);
+        traffic->hit_rate = share_of(of[GV_FIGURE_CACHED_TOKENS] + of[GV_FIGURE_ESTIMATED_HITS],
+                                     reported + of[GV_FIGURE_ESTIMATED_QUERIES]);
+        mark_estimate(memory, traffic, GV_REPORT_NAME(traffic, hit_rate),
+                      of[GV_FIGURE_INPUT_TOKENS] - reported, of[GV_FIGURE_INPUT_TOKENS]);
     }
 }
 
-json_t *gv_figures_describe(const struct gv_figures *per_second)
+struct gv_maybe_number gv_figures_first_token_ms(const struct gv_figures *figures, double share)
+{
+    const double *buckets = figures->of + GV_FIGURE_FIRST_TOKEN;
+    double count = 0;
+    for (size_t i = 0; i < GV_WORKER_METRICS_BUCKETS; i++) {
+        count += buckets[i];
+    }
+    return count > 0 ? gv_known_number(gv_figures_quantile_ms(gv_metric_seconds_bounds,
+                                                              gv_metric_seconds_bound_count,
+                                                              buckets, share * count))
+                     : (struct gv_maybe_number){};
+}
+
+struct gv_report_traffic gv_figures_describe(struct gv_report_memory *memory,
+                                             const struct gv_figures *per_second)
 {
     const double *of = per_second->of;
-    const double *buckets = of + GV_FIGURE_FIRST_TOKEN;
-    json_t *json =
-        json_pack("{s:f, s:f, s:f}", "requests_per_s", of[GV_FIGURE_REQUESTS], "input_tokens_per_s",
-                  of[GV_FIGURE_INPUT_TOKENS], "output_tokens_per_s", of[GV_FIGURE_OUTPUT_TOKENS]);
-    set_share(json, "failed_share", of[GV_FIGURE_FAILED], of[GV_FIGURE_REQUESTS]);
-    set_estimated(json, "input_tokens_per_s", of[GV_FIGURE_ESTIMATED_INPUT],
-                  of[GV_FIGURE_INPUT_TOKENS]);
-    set_estimated(json, "output_tokens_per_s", of[GV_FIGURE_ESTIMATED_OUTPUT],
-                  of[GV_FIGURE_OUTPUT_TOKENS]);
-    set_hit_rate(json, of);
-    set_share(json, "predicted_hit_rate", of[GV_FIGURE_MATCHED_BLOCKS], of[GV_FIGURE_BLOCKS]);
-    double answers = 0;
-    for (size_t i = 0; i < GV_WORKER_METRICS_BUCKETS; i++) {
-        answers += buckets[i];
-    }
-    if (answers > 0) {
-        json_object_set_new(json, "first_token_p50_ms",
-                            json_real(gv_figures_quantile_ms(gv_metric_seconds_bounds,
-                                                             gv_metric_seconds_bound_count, buckets,
-                                                             0.5 * answers)));
-        json_object_set_new(json, "first_token_p95_ms",
-                            json_real(gv_figures_quantile_ms(gv_metric_seconds_bounds,
-                                                             gv_metric_seconds_bound_count, buckets,
-                                                             0.95 * answers)));
-    }
-    return json;
+    struct gv_report_traffic traffic = {
+        .requests_per_s = of[GV_FIGURE_REQUESTS],
+        .input_tokens_per_s = of[GV_FIGURE_INPUT_TOKENS],
+        .output_tokens_per_s = of[GV_FIGURE_OUTPUT_TOKENS],
+        .failed_share = share_of(of[GV_FIGURE_FAILED], of[GV_FIGURE_REQUESTS]),
+        .predicted_hit_rate = share_of(of[GV_FIGURE_MATCHED_BLOCKS], of[GV_FIGURE_BLOCKS]),
+        .first_token_p50_ms = gv_figures_first_token_ms(per_second, 0.5),
+        .first_token_p95_ms = gv_figures_first_token_ms(per_second, 0.95)};
+    mark_estimate(memory, &traffic, GV_REPORT_NAME(traffic, input_tokens_per_s),
+                  of[GV_FIGURE_ESTIMATED_INPUT], of[GV_FIGURE_INPUT_TOKENS]);
+    mark_estimate(memory, &traffic, GV_REPORT_NAME(traffic, output_tokens_per_s),
+                  of[GV_FIGURE_ESTIMATED_OUTPUT], of[GV_FIGURE_OUTPUT_TOKENS]);
+    set_hit_rate(memory, &traffic, of);
+    return traffic;
 }

@@ -8,8 +8,7 @@
 #define GV_ADMIN_DASHBOARD_FIGURES_H
 
 #include "grapevine/proxy/worker_metrics.h"
-
-#include <jansson.h>
+#include "grapevine/report/report.h"
 
 enum gv_figure {
     GV_FIGURE_REQUESTS = 0,
@@ -49,7 +48,14 @@ struct gv_figures gv_figures_decode(const json_t *json);
 double gv_figures_quantile_ms(const double *bounds, size_t count, const double *buckets,
                               double rank);
 
-/** Rates, ratios and percentiles for display; unknown ones are absent. A new reference. */
-json_t *gv_figures_describe(const struct gv_figures *per_second);
+/** The TTFT that this `share` of the responses does not exceed. */
+struct gv_maybe_number gv_figures_first_token_ms(const struct gv_figures *figures, double share);
+
+/** Rates, ratios and percentiles for display. */
+struct gv_report_traffic gv_figures_describe(struct gv_report_memory *memory,
+                                             const struct gv_figures *per_second);
+
+/** The factor that turns the counts of a window into rates. */
+double gv_figures_per_window(uint64_t window_ms);
 
 #endif

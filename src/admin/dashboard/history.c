@@ -1,10 +1,7 @@
 /* history.c - see history.h. */
 #include "admin/dashboard/history.h"
 
-#define WINDOW_MS_MIN 1000.0 /* as in the overview */
-
-static const char *const level_names[GV_LEVEL_COUNT] = {"waiting", "in_flight", "engine_waiting",
-                                                        "kv_usage"};
+#include <math.h>
 
 uint64_t gv_history_step_ms(uint64_t window_ms)
 {
@@ -26,99 +23,80 @@ void gv_history_add(struct gv_history *history, const struct gv_history_point *p
     history->points[history->count++ % GV_HISTORY_POINTS] = *point;
 }
 
-static void set_levels(json_t *json, const double levels[GV_LEVEL_COUNT])
+struct gv_report_node_point_list gv_history_report(struct gv_report_memory *memory,
+                                                   const struct gv_history *history,
+                                                   uint64_t now_ms)
 {
-    for (size_t i = 0; i < GV_LEVEL_COUNT; i++) {
-        if (levels[i] >= 0) {
-            json_object_set_new(json, level_names[i], json_real(levels[i]));
-        }
-    }
-}
-
-json_t *gv_history_encode(const struct gv_history *history, uint64_t now_ms)
-{
-    json_t *list = json_array();
+    struct gv_report_node_point_list points = {.is_known = true};
     for (uint64_t back = 0; back < history->count && back < GV_HISTORY_POINTS; back++) {
-        const struct gv_history_point *point = newest(history, back);
-        json_t *json =
-            json_pack("{s:I, s:I, s:o}", "age_ms", (json_int_t)(now_ms - point->at_ms), "window_ms",
-                      (json_int_t)point->window_ms, "counts", gv_figures_encode(&point->counts));
-        json_object_set_new(json, "token_times", gv_token_times_encode(&point->token_times));
-        set_levels(json, point->levels);
-        json_array_append_new(list, json);
+        const struct gv_history_point *kept = newest(history, back);
+        const struct gv_report_node_point point = {
+            .age_ms = gv_known_count(now_ms - kept->at_ms),
+            .window_ms = kept->window_ms,
+            .counts = gv_report_keep(memory, gv_figures_encode(&kept->counts)),
+            .token_times = gv_report_keep(memory, gv_token_times_encode(&kept->token_times)),
+            .levels = kept->levels};
+        GV_REPORT_APPEND(memory, &points, &point);
     }
-    return list;
+    return points;
 }
 
 /* Nodes take their points at different moments. NULL: this node has none that is near. */
-static const json_t *find_nearest(const json_t *points, double age_ms, uint64_t step_ms)
+static const struct gv_report_node_point *
+find_nearest(const struct gv_report_node_point_list *points, uint64_t age_ms, uint64_t step_ms)
 {
-    const json_t *nearest = NULL;
+    const struct gv_report_node_point *nearest = nullptr;
     double least_ms = (double)step_ms / 2 + GV_HISTORY_LATE_MS;
-    for (size_t i = 0; i < json_array_size(points) && i < GV_HISTORY_POINTS; i++) {
-        const json_t *age = json_object_get(json_array_get(points, i), "age_ms");
-        double off_ms = json_number_value(age) - age_ms;
-        off_ms = off_ms < 0 ? -off_ms : off_ms;
-        if (json_is_number(age) && off_ms < least_ms) {
+    for (size_t i = 0; i < points->count && i < GV_HISTORY_POINTS; i++) {
+        const struct gv_report_node_point *point = &points->items[i];
+        double off_ms = fabs((double)point->age_ms.value - (double)age_ms);
+        if (point->age_ms.is_known && off_ms < least_ms) {
             least_ms = off_ms;
-            nearest = json_array_get(points, i);
+            nearest = point;
         }
     }
     return nearest;
 }
 
-static void add_point(struct gv_figures *per_second, struct gv_token_times *times, double *levels,
-                      const json_t *point)
+static struct gv_report_point merge_moment(struct gv_report_memory *memory,
+                                           const struct gv_report_part_list *reports,
+                                           uint64_t age_ms, uint64_t step_ms)
 {
-    struct gv_figures counts = gv_figures_decode(json_object_get(point, "counts"));
-    double window_ms = json_number_value(json_object_get(point, "window_ms"));
-    double per_window = 1000 / (window_ms > WINDOW_MS_MIN ? window_ms : WINDOW_MS_MIN);
-    gv_figures_add(per_second, &counts, per_window);
-    gv_token_times_add_encoded(times, json_object_get(point, "token_times"), per_window);
-    for (size_t i = 0; i < GV_LEVEL_COUNT; i++) {
-        const json_t *level = json_object_get(point, level_names[i]);
-        double value = json_is_number(level) ? json_number_value(level) : -1;
-        if (i == GV_LEVEL_WAITING && levels[i] > 0 && value > 0) {
-            levels[i] += value;
-        } else if (value > levels[i]) {
-            levels[i] = value;
+    struct gv_figures per_second = {};
+    struct gv_token_times times = {};
+    struct gv_report_levels_list levels = {};
+    GV_EACH (report, *reports) {
+        const struct gv_report_node_point *point = find_nearest(&report->history, age_ms, step_ms);
+        if (point != nullptr) {
+            struct gv_figures counts = gv_figures_decode(point->counts);
+            double per_window = gv_figures_per_window(point->window_ms);
+            gv_figures_add(&per_second, &counts, per_window);
+            gv_token_times_add_encoded(&times, point->token_times, per_window);
+            GV_REPORT_APPEND(memory, &levels, &point->levels);
         }
     }
+    struct gv_report_point merged = {.age_ms = age_ms,
+                                     .node_count = levels.count,
+                                     .traffic = gv_figures_describe(memory, &per_second),
+                                     .levels = GV_REPORT_MERGE(memory, levels, &levels)};
+    gv_token_times_describe(&times, &merged.traffic);
+    return merged;
 }
 
-/* A new reference, or NULL if no node has a point. */
-static json_t *merge_moment(const json_t *encoded, uint64_t age_ms, uint64_t step_ms)
+const struct gv_report_history *gv_history_merge(struct gv_report_memory *memory,
+                                                 const struct gv_report_part_list *reports,
+                                                 uint64_t step_ms)
 {
-    struct gv_figures per_second = {{0}};
-    struct gv_token_times times = {{{0}}};
-    double levels[GV_LEVEL_COUNT] = {-1, -1, -1, -1};
-    json_int_t node_count = 0;
-    for (size_t i = 0; i < json_array_size(encoded); i++) {
-        const json_t *point = find_nearest(json_array_get(encoded, i), (double)age_ms, step_ms);
-        if (point != NULL) {
-            add_point(&per_second, &times, levels, point);
-            node_count += 1;
+    struct gv_report_history history = {.step_ms = step_ms};
+    bool is_reported = false;
+    GV_EACH (report, *reports) {
+        is_reported = is_reported || report->history.is_known;
+    }
+    for (uint64_t back = GV_HISTORY_POINTS - 1; is_reported && back > 0; back--) {
+        struct gv_report_point point = merge_moment(memory, reports, back * step_ms, step_ms);
+        if (point.node_count > 0) {
+            GV_REPORT_APPEND(memory, &history.points, &point);
         }
     }
-    if (node_count == 0) {
-        return NULL;
-    }
-    json_t *json = gv_figures_describe(&per_second);
-    gv_token_times_describe(&times, true, json);
-    json_object_set_new(json, "age_ms", json_integer((json_int_t)age_ms));
-    json_object_set_new(json, "node_count", json_integer(node_count));
-    set_levels(json, levels);
-    return json;
-}
-
-json_t *gv_history_merge(const json_t *encoded, uint64_t step_ms)
-{
-    json_t *points = json_array();
-    for (uint64_t back = GV_HISTORY_POINTS - 1; back > 0; back--) {
-        json_t *point = merge_moment(encoded, back * step_ms, step_ms);
-        if (point != NULL) {
-            json_array_append_new(points, point);
-        }
-    }
-    return json_pack("{s:I, s:o}", "step_ms", (json_int_t)step_ms, "points", points);
+    return is_reported ? GV_REPORT_COPY(memory, &history) : nullptr;
 }

@@ -16,20 +16,12 @@
 #define GV_HISTORY_STEP_MS_MAX 30000
 #define GV_HISTORY_LATE_MS     1000 /* a point may be taken so much later than it is due */
 
-enum gv_level {
-    GV_LEVEL_WAITING = 0, /* at this node; the others are those of the whole cluster */
-    GV_LEVEL_IN_FLIGHT,
-    GV_LEVEL_ENGINE_WAITING,
-    GV_LEVEL_KV_USAGE, /* of the fullest model */
-    GV_LEVEL_COUNT
-};
-
 struct gv_history_point {
     uint64_t at_ms;
     uint64_t window_ms; /* in which `counts` were counted */
     struct gv_figures counts;
     struct gv_token_times token_times;
-    double levels[GV_LEVEL_COUNT]; /* negative: not known */
+    struct gv_report_levels levels;
 };
 
 /* All zero at first. */
@@ -44,14 +36,15 @@ uint64_t gv_history_step_ms(uint64_t window_ms);
 bool gv_history_is_due(const struct gv_history *history, uint64_t step_ms, uint64_t now_ms);
 void gv_history_add(struct gv_history *history, const struct gv_history_point *point);
 
-/** The points as nodes exchange them, newest first. A new reference. */
-json_t *gv_history_encode(const struct gv_history *history, uint64_t now_ms);
+/** The points as nodes exchange them, newest first. */
+struct gv_report_node_point_list gv_history_report(struct gv_report_memory *memory,
+                                                   const struct gv_history *history,
+                                                   uint64_t now_ms);
 
-/**
- * Add up `encoded`, an array with the points of each node, to {"step_ms", "points"}, oldest first.
- * A moment for which no node has a point is left out. Anything malformed counts as absent. A new
- * reference.
- */
-json_t *gv_history_merge(const json_t *encoded, uint64_t step_ms);
+/** Add up the points of all nodes. A moment for which no node has a point is left out. NULL: no
+ * node has reported its history. */
+const struct gv_report_history *gv_history_merge(struct gv_report_memory *memory,
+                                                 const struct gv_report_part_list *reports,
+                                                 uint64_t step_ms);
 
 #endif

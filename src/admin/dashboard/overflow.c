@@ -4,106 +4,80 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/names/fallback.h"
 
-#define COUNT_MAX ((json_int_t)1 << 53) /* larger counts are ignored, so that no sum overflows */
+struct cells {
+    struct gv_report_memory *memory;
+    struct gv_report_fallbacks all; /* a model of its own for each cell */
+};
 
-static json_t *open_object(json_t *parent, const char *name)
+/* The labels are the model, its fallback, and the reason or the kind of tokens. */
+static void add_cell(void *owner, const char *const *values, const struct gv_metric *cell)
 {
-    if (json_object_get(parent, name) == NULL) {
-        json_object_set_new(parent, name, json_object());
-    }
-    return json_object_get(parent, name);
+    struct cells *cells = owner;
+    struct gv_report_memory *memory = cells->memory;
+    struct gv_report_model_fallbacks model = {.model = gv_report_print(memory, "%s", values[0])};
+    struct gv_report_fallback_counts pair = {.served_by = gv_report_print(memory, "%s", values[1])};
+    const struct gv_report_named_count count = {gv_report_print(memory, "%s", values[2]),
+                                                (uint64_t)gv_metric_value(cell)};
+    GV_REPORT_APPEND(memory, &pair.counts, &count);
+    GV_REPORT_APPEND(memory, &model.fallbacks, &pair);
+    GV_REPORT_APPEND(memory, &cells->all.models, &model);
 }
 
-static json_int_t count_of(const json_t *counts, const char *name)
+struct gv_report_model_fallbacks_list gv_overflow_report(struct gv_report_memory *memory)
 {
-    json_int_t count = json_integer_value(json_object_get(counts, name));
-    return count > 0 && count < COUNT_MAX ? count : 0;
+    struct cells cells = {.memory = memory};
+    gv_metric_each("gv_fallback_requests_total", add_cell, &cells);
+    gv_metric_each("gv_fallback_tokens_total", add_cell, &cells);
+    const struct gv_report_fallbacks_list one = {.items = &cells.all, .count = 1};
+    return GV_REPORT_MERGE(memory, fallbacks, &one).models;
 }
 
-static void report_cell(void *part, const char *const *values, const struct gv_metric *cell)
+static bool is_more_frequent(const void *first, const void *second)
 {
-    json_object_set_new(open_object(open_object(part, values[0]), values[1]), values[2],
-                        json_integer((json_int_t)gv_metric_value(cell)));
+    const struct gv_report_overflow_reason *a = first;
+    const struct gv_report_overflow_reason *b = second;
+    return a->requests > b->requests;
 }
 
-json_t *gv_overflow_report(void)
+static bool has_more_requests(const void *first, const void *second)
 {
-    json_t *part = json_object();
-    gv_metric_each("gv_fallback_requests_total", report_cell, part);
-    gv_metric_each("gv_fallback_tokens_total", report_cell, part);
-    return part;
+    const struct gv_report_overflow *a = first;
+    const struct gv_report_overflow *b = second;
+    return a->requests > b->requests;
 }
 
-static void add_counts(json_t *sum, json_t *counts)
+static struct gv_report_overflow describe_pair(struct gv_report_memory *memory, const char *model,
+                                               const struct gv_report_fallback_counts *sums)
 {
-    const char *name = NULL;
-    json_t *count = NULL;
-    json_object_foreach(counts, name, count)
-    {
-        json_object_set_new(sum, name, json_integer(count_of(sum, name) + count_of(counts, name)));
-    }
-}
-
-void gv_overflow_add(json_t *sums, json_t *part)
-{
-    const char *model = NULL;
-    const char *served_by = NULL;
-    json_t *fallbacks = NULL;
-    json_t *counts = NULL;
-    json_object_foreach(part, model, fallbacks)
-    {
-        json_object_foreach(fallbacks, served_by, counts)
-        {
-            add_counts(open_object(open_object(sums, model), served_by), counts);
+    struct gv_report_overflow pair = {.model = model,
+                                      .served_by = sums->served_by,
+                                      .prompt_tokens = gv_report_count_of(&sums->counts, "prompt"),
+                                      .cached_tokens = gv_report_count_of(&sums->counts, "cached"),
+                                      .unreported_tokens =
+                                          gv_report_count_of(&sums->counts, "unreported"),
+                                      .output_tokens = gv_report_count_of(&sums->counts, "output")};
+    for (enum gv_fallback_reason i = 0; i < GV_FALLBACK_REASON_COUNT; i++) {
+        const struct gv_report_overflow_reason reason = {
+            .reason = gv_fallback_reason_name(i),
+            .why = gv_fallback_reason_meaning(i),
+            .requests = gv_report_count_of(&sums->counts, gv_fallback_reason_name(i))};
+        pair.requests += reason.requests;
+        if (reason.requests > 0) {
+            GV_REPORT_INSERT(memory, &pair.reasons, &reason, is_more_frequent, SIZE_MAX);
         }
     }
+    return pair;
 }
 
-/* `list` has the items with the most requests first, and takes `item`. */
-static void insert_by_requests(json_t *list, json_t *item)
+struct gv_report_overflow_list
+gv_overflow_describe(struct gv_report_memory *memory,
+                     const struct gv_report_model_fallbacks_list *sums)
 {
-    size_t at = 0;
-    while (at < json_array_size(list) &&
-           count_of(json_array_get(list, at), "requests") >= count_of(item, "requests")) {
-        at += 1;
-    }
-    json_array_insert_new(list, at, item);
-}
-
-static json_t *describe_pair(const char *model, const char *served_by, const json_t *counts)
-{
-    json_t *reasons = json_array();
-    json_int_t requests = 0;
-    for (enum gv_fallback_reason reason = 0; reason < GV_FALLBACK_REASON_COUNT; reason++) {
-        const char *name = gv_fallback_reason_name(reason);
-        json_int_t count = count_of(counts, name);
-        requests += count;
-        if (count > 0) {
-            insert_by_requests(reasons,
-                               json_pack("{s:s, s:s, s:I}", "reason", name, "why",
-                                         gv_fallback_reason_meaning(reason), "requests", count));
-        }
-    }
-    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:o}", "model", model, "served_by",
-                     served_by, "requests", requests, "prompt_tokens", count_of(counts, "prompt"),
-                     "cached_tokens", count_of(counts, "cached"), "unreported_tokens",
-                     count_of(counts, "unreported"), "output_tokens", count_of(counts, "output"),
-                     "reasons", reasons);
-}
-
-json_t *gv_overflow_describe(json_t *sums)
-{
-    json_t *list = json_array();
-    const char *model = NULL;
-    const char *served_by = NULL;
-    json_t *fallbacks = NULL;
-    json_t *counts = NULL;
-    json_object_foreach(sums, model, fallbacks)
-    {
-        json_object_foreach(fallbacks, served_by, counts)
-        {
-            insert_by_requests(list, describe_pair(model, served_by, counts));
-            json_array_remove(list, GV_OVERFLOW_SHOWN);
+    struct gv_report_overflow_list list = {};
+    GV_EACH (model, *sums) {
+        GV_EACH (fallback, model->fallbacks) {
+            struct gv_report_overflow pair = describe_pair(memory, model->model, fallback);
+            GV_REPORT_INSERT(memory, &list, &pair, has_more_requests, GV_OVERFLOW_SHOWN);
         }
     }
     return list;

@@ -6,20 +6,18 @@
 #ifndef GV_ADMIN_DASHBOARD_OVERFLOW_H
 #define GV_ADMIN_DASHBOARD_OVERFLOW_H
 
-#include <jansson.h>
+#include "grapevine/report/report.h"
 
 /* Limit of monitoring: Pairs of a model and its fallback in the overview and the dashboard. Beyond:
  * Those with the most requests are shown. */
 #define GV_OVERFLOW_SHOWN 50
 
-/** This node's part: {MODEL: {SERVED_BY: {REASON or KIND_OF_TOKENS: N}}}. A new reference, or NULL.
- */
-json_t *gv_overflow_report(void);
+/** This node's counters. */
+struct gv_report_model_fallbacks_list gv_overflow_report(struct gv_report_memory *memory);
 
-/** Add a node's part to the object `sums`. Anything malformed counts as absent. */
-void gv_overflow_add(json_t *sums, json_t *part);
-
-/** The member "overflow" of the overview. A new reference, or NULL. */
-json_t *gv_overflow_describe(json_t *sums);
+/** The pairs of the merged counters, with the most requests first. */
+struct gv_report_overflow_list
+gv_overflow_describe(struct gv_report_memory *memory,
+                     const struct gv_report_model_fallbacks_list *sums);
 
 #endif

@@ -29,24 +29,26 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return;
     }
+    struct gv_report_memory *memory = &overview.memory;
     for (uint32_t i = 0; i < survey->peers->count; i++) {
         const struct gv_other_node *peer = &survey->peers->nodes[i];
         char why[GV_OTHER_NODES_WHY_BYTES] = "";
         if (peer->is_self) {
-            json_t *own = gv_dashboard_report_json(fan_out->parts, survey->with_history);
-            gv_overview_add(&overview, &peer->member,
-                            gv_dashboard_with_details(fan_out->parts, own, &survey->prefill_query),
-                            "");
+            struct gv_report_part own = gv_dashboard_own_report(memory, fan_out->parts);
+            gv_dashboard_add_details(memory, fan_out->parts, &survey->prefill_query,
+                                     survey->with_history, &own);
+            gv_overview_add(&overview, &peer->member, &own, "");
         } else if (peer->why_not_asked != NULL) {
             gv_overview_add(&overview, &peer->member, NULL, peer->why_not_asked);
         } else {
-            json_t *report =
-                gv_other_nodes_read(reply++, peer, "its version has no dashboard", why);
-            gv_overview_add(&overview, &peer->member, report, why);
+            json_t *json = gv_report_keep(
+                memory, gv_other_nodes_read(reply++, peer, "its version has no dashboard", why));
+            struct gv_report_part report = GV_REPORT_DECODE(memory, part, json);
+            gv_overview_add(&overview, &peer->member, json != nullptr ? &report : nullptr, why);
         }
     }
-    overview.prefill_query = survey->prefill_query;
-    gv_response_json(response, 200, gv_overview_json(&overview));
+    struct gv_report_overview result = gv_overview_describe(&overview, &survey->prefill_query);
+    gv_response_json(response, 200, GV_REPORT_ENCODE(memory, overview, &result));
     gv_overview_deinit(&overview);
 }
 

@@ -2,8 +2,6 @@
 #include "admin/dashboard/pressures.h"
 
 #include "admin/api/queue_state.h"
-#include "admin/dashboard/dashboard.h"
-#include "admin/json_input.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/routing/admission/queues.h"
@@ -137,7 +135,8 @@ static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv
     }
     /* The cache may be larger than the engine says, so an overflow counts only with misses. */
     return has_reuse && gv_contention_of(shared->load, worker->index) > GV_SATURATION_CONTENTION &&
-           gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
+           gv_queue_state_working_set(shared, worker).working_set_share.value >=
+               GV_SATURATION_OVERFLOW;
 }
 
 /* Each data-parallel rank has its own cache. Half of them speak for the engine. */
@@ -237,7 +236,8 @@ static double engine_wait_ms(struct pace *pace, const struct gv_pressure *now, u
            (waiting + (double)now->running);
 }
 
-struct gv_engine_counts gv_pressures_engines(const struct gv_admin_parts *parts,
+/* The need of the models of `worker`: that of its first one, and of its adapters. */
+static struct gv_engine_counts count_engines(const struct gv_admin_parts *parts,
                                              const struct gv_worker *worker)
 {
     double needed = 0;
@@ -286,7 +286,7 @@ static void measure(struct gv_pressures *pressures, const struct gv_admin_parts 
         }
         if (model->now.worker_count == 0) {
             add_queues(&model->now, shared, worker);
-            model->engines = gv_pressures_engines(parts, worker);
+            model->engines = count_engines(parts, worker);
         }
         add_worker(model, shared, worker, now_ms);
         has_engine_queue = has_engine_queue || model->now.engine_waiting > 0;
@@ -326,61 +326,58 @@ void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_admin_par
     gv_metric_retain(&saturated_family, is_present_cause, pressures);
 }
 
-static json_t *saturation_json(const struct model *model, struct gv_engine_counts engines)
+void gv_pressures_describe(struct gv_report_memory *memory, const struct gv_admin_parts *parts,
+                           const struct gv_worker *worker, struct gv_report_group *group)
 {
-    json_t *json = gv_saturation_json(&model->saturation, engines, gv_clock_us() / 1000);
-    if (json != NULL) {
-        json_object_set_new(json, "key", gv_dashboard_text(model->key));
-        json_object_set_new(
-            json, "text",
-            json_sprintf("%s has been saturated for %" JSON_INTEGER_FORMAT " s. %s %s",
-                         gv_json_text(json, "key"),
-                         json_integer_value(json_object_get(json, "since_ms")) / 1000,
-                         gv_json_text(json, "evidence"), gv_json_text(json, "remedy")));
-    }
-    return json;
-}
-
-void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,
-                           struct gv_engine_counts engines, json_t *group)
-{
+    struct gv_engine_counts engines = count_engines(parts, worker);
+    group->engines_needed = engines.needed;
+    group->engines_needed_assumed = engines.is_assumed;
+    group->active_sessions = engines.sessions;
+    group->carried_sessions = engines.carried_sessions;
     char key[GV_KEY_MAX];
-    const struct model *model = gv_map_find(&pressures->models, key_of(worker, 0, key));
+    const struct model *model = gv_map_find(&parts->pressures->models, key_of(worker, 0, key));
     if (model == NULL) {
         return;
     }
     const struct gv_pressure *now = &model->now;
-    json_object_set_new(group, "engine_waiting", json_integer((json_int_t)now->engine_waiting));
-    json_object_set_new(group, "queued", json_integer((json_int_t)now->queued));
+    group->engine_waiting = gv_known_count(now->engine_waiting);
+    group->queued = gv_known_count(now->queued);
     if (now->kv_count > 0) {
-        json_object_set_new(group, "kv_usage", json_real(now->kv_sum / now->kv_count));
+        group->kv_usage = gv_known_number(now->kv_sum / now->kv_count);
     }
-    json_object_set_new(group, "saturation", saturation_json(model, engines));
+    group->saturation = gv_saturation_describe(memory, &model->saturation, model->key, engines,
+                                               gv_clock_us() / 1000);
 }
 
-void gv_pressures_totals(const struct gv_pressures *pressures, double *engine_waiting,
-                         double *kv_usage)
+struct gv_report_levels gv_pressures_levels(const struct gv_pressures *pressures)
 {
+    struct gv_report_levels levels = {.engine_waiting = gv_known_number(0)};
     struct gv_slice key;
     void *model;
-    *engine_waiting = 0;
-    *kv_usage = -1;
     for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &model);) {
         const struct gv_pressure *now = &((const struct model *)model)->now;
-        *engine_waiting += (double)now->engine_waiting;
-        if (now->kv_count > 0 && now->kv_sum / now->kv_count > *kv_usage) {
-            *kv_usage = now->kv_sum / now->kv_count;
+        levels.engine_waiting.value += (double)now->engine_waiting;
+        if (now->kv_count > 0) {
+            levels.kv_usage =
+                gv_known_number(fmax(levels.kv_usage.value, now->kv_sum / now->kv_count));
         }
     }
+    return levels;
 }
 
-json_t *gv_pressures_saturated(const struct gv_pressures *pressures)
+struct gv_report_saturation_list gv_pressures_saturated(struct gv_report_memory *memory,
+                                                        const struct gv_pressures *pressures)
 {
-    json_t *list = json_array();
+    struct gv_report_saturation_list list = {};
     struct gv_slice key;
-    void *model;
-    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &model);) {
-        json_array_append_new(list, saturation_json(model, ((const struct model *)model)->engines));
+    void *value;
+    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &value);) {
+        const struct model *model = value;
+        const struct gv_report_saturation *saturation = gv_saturation_describe(
+            memory, &model->saturation, model->key, model->engines, gv_clock_us() / 1000);
+        if (saturation != nullptr) {
+            GV_REPORT_APPEND(memory, &list, saturation);
+        }
     }
     return list;
 }

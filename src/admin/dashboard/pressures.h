@@ -21,19 +21,14 @@ void gv_pressures_deinit(struct gv_pressures *pressures);
 /** Call it about every second. */
 void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_admin_parts *parts);
 
-/** The need of the models of `worker`: that of its first one, and of its adapters. */
-struct gv_engine_counts gv_pressures_engines(const struct gv_admin_parts *parts,
-                                             const struct gv_worker *worker);
+/** Set the queues, the KV usage, the saturation and the need of the group of `worker`. */
+void gv_pressures_describe(struct gv_report_memory *memory, const struct gv_admin_parts *parts,
+                           const struct gv_worker *worker, struct gv_report_group *group);
 
-/** Set "engine_waiting", "queued", "kv_usage" and "saturation" of the group of `worker`. */
-void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,
-                           struct gv_engine_counts engines, json_t *group);
+/** The requests that wait in all engines, and the KV usage of the fullest model. */
+struct gv_report_levels gv_pressures_levels(const struct gv_pressures *pressures);
 
-/** The requests that wait in all engines, and the KV use of the fullest model; -1: not known. */
-void gv_pressures_totals(const struct gv_pressures *pressures, double *engine_waiting,
-                         double *kv_usage);
-
-/** A new array of the saturated models: gv_saturation_json() with "key" and "text". */
-json_t *gv_pressures_saturated(const struct gv_pressures *pressures);
+struct gv_report_saturation_list gv_pressures_saturated(struct gv_report_memory *memory,
+                                                        const struct gv_pressures *pressures);
 
 #endif

@@ -84,20 +84,16 @@ static json_t *lingering(const char *subject, json_t *text, json_t *end)
                      "end", end, "linger_ms", LINGER_MS);
 }
 
-static void add_models(json_t *conditions, const struct gv_pressures *pressures)
+static void add_models(json_t *conditions, const struct gv_report_saturation_list *saturated)
 {
-    json_t *saturated = gv_pressures_saturated(pressures);
-    for (size_t i = 0; i < json_array_size(saturated); i++) {
-        const json_t *model = json_array_get(saturated, i);
-        const char *key = gv_json_text(model, "key");
-        const char *name = strncmp(key, "regular::", 9) == 0 ? key + 9 : key;
-        json_t *condition = lingering(
-            key, json_sprintf("Model %s is saturated: %s", name, gv_json_text(model, "evidence")),
-            json_sprintf("Model %s is no longer listed as saturated", name));
-        json_object_set(condition, "cause", json_object_get(model, "summary"));
-        json_object_set_new(conditions, key, condition);
+    GV_EACH (model, *saturated) {
+        const char *name = strncmp(model->key, "regular::", 9) == 0 ? model->key + 9 : model->key;
+        json_t *condition =
+            lingering(model->key, json_sprintf("Model %s is saturated: %s", name, model->evidence),
+                      json_sprintf("Model %s is no longer listed as saturated", name));
+        json_object_set_new(condition, "cause", json_string(model->summary));
+        json_object_set_new(conditions, model->key, condition);
     }
-    json_decref(saturated);
 }
 
 static void judge_own_links(json_t *findings, const struct gv_admin_parts *parts)
@@ -112,72 +108,60 @@ static void judge_own_links(json_t *findings, const struct gv_admin_parts *parts
 
 /* They follow from this node's own traffic and links, since nodes exchange no reports while nobody
  * looks. */
-static void add_findings(json_t *conditions, const struct gv_admin_parts *parts,
-                         uint32_t node_count)
+static void add_findings(struct gv_report_memory *memory, json_t *conditions,
+                         const struct gv_admin_parts *parts, uint32_t node_count, bool is_saturated)
 {
-    json_t *report = gv_dashboard_report_json(parts, false);
-    json_t *findings = json_object_get(report, "findings");
-    json_t *saturated = gv_pressures_saturated(parts->pressures);
-    const json_t *counts = json_object_get(report, "counts");
-    double requests = gv_tally_get(counts, "requests");
-    (void)gv_findings_of_failures(findings, json_object_get(report, "causes"), requests,
-                                  requests > 0 ? gv_tally_get(counts, "failed") / requests : 0);
-    json_t *prefill = gv_prefill_local(gv_clock_us() / 1000);
-    gv_findings_extrapolate_prefill(prefill, node_count);
-    gv_findings_of_prefill(findings, prefill);
-    json_decref(prefill);
-    json_t *attainment = gv_targets_describe(json_object_get(report, "attainment"),
-                                             parts->shared->config, parts->demand);
-    gv_findings_of_targets(findings, attainment);
-    json_decref(attainment);
+    struct gv_report_part report = gv_dashboard_own_report(memory, parts);
+    struct gv_figures counts = gv_figures_decode(report.counts);
+    double requests = counts.of[GV_FIGURE_REQUESTS];
+    json_t *findings = gv_report_keep(memory, json_object());
+    gv_findings_merge(findings, &report.findings);
+    (void)gv_findings_of_failures(findings, report.causes, requests,
+                                  requests > 0 ? counts.of[GV_FIGURE_FAILED] / requests : 0);
+    struct gv_report_prefill prefill = gv_prefill_local(memory, gv_clock_us() / 1000);
+    gv_findings_extrapolate_prefill(&prefill, node_count);
+    gv_findings_of_prefill(findings, &prefill);
+    struct gv_report_attainment_list attainment =
+        gv_targets_describe(memory, &report.attainment, parts->shared->config, parts->demand);
+    gv_findings_of_targets(findings, &attainment);
     judge_own_links(findings, parts);
-    const char *subject;
-    json_t *finding;
-    json_object_foreach(findings, subject, finding)
-    {
+    struct gv_report_named_finding_list found = gv_findings_report(memory, findings);
+    GV_EACH (named, found) {
         /* The refusals and evictions of an overload belong to its event. */
-        const char *kind = gv_json_text(finding, "kind");
-        bool is_overload = json_array_size(saturated) > 0 &&
-                           (strcmp(kind, "unserved") == 0 || strcmp(kind, "misses") == 0);
+        const struct gv_report_finding *finding = &named->finding;
+        bool is_overload = is_saturated && (strcmp(finding->kind, "unserved") == 0 ||
+                                            strcmp(finding->kind, "misses") == 0);
         if (gv_severity_of(finding) != GV_SEVERITY_NOTICE && !is_overload) {
-            json_t *text = json_sprintf("%s. %s", gv_json_text(finding, "title"),
-                                        gv_json_text(finding, "culprit"));
-            json_object_set_new(conditions, subject,
-                                lingering(subject, text, json_sprintf("No longer: %s", subject)));
+            json_t *text = json_sprintf("%s. %s", finding->title, gv_or_empty(finding->culprit));
+            json_object_set_new(
+                conditions, named->subject,
+                lingering(named->subject, text, json_sprintf("No longer: %s", named->subject)));
         }
     }
-    json_decref(saturated);
-    json_decref(report);
 }
 
 /* ---- the history ---- */
 
-static double number(const json_t *json, const char *name)
+static void add_point(struct gv_report_memory *memory, struct gv_history *history,
+                      const struct gv_admin_parts *parts, const struct gv_registry_view *view,
+                      uint64_t now_ms)
 {
-    return json_number_value(json_object_get(json, name));
-}
-
-static void add_point(struct gv_history *history, const struct gv_admin_parts *parts,
-                      const struct gv_registry_view *view, uint64_t now_ms)
-{
-    json_t *report = gv_dashboard_report_json(parts, false);
+    struct gv_report_part report = gv_dashboard_own_report(memory, parts);
     struct gv_history_point point = {.at_ms = now_ms,
-                                     .window_ms = (uint64_t)number(report, "window_ms"),
-                                     .counts =
-                                         gv_figures_decode(json_object_get(report, "counts"))};
-    point.levels[GV_LEVEL_WAITING] =
-        number(report, "waiting") + number(json_object_get(report, "admission"), "waiting_here");
-    gv_token_times_add_encoded(&point.token_times, json_object_get(report, "token_times"), 1);
-    json_decref(report);
+                                     .window_ms = report.window_ms,
+                                     .counts = gv_figures_decode(report.counts),
+                                     .levels = gv_pressures_levels(parts->pressures)};
+    point.levels.waiting =
+        gv_known_number((double)(report.waiting + report.admission.waiting_here));
+    point.levels.in_flight = gv_known_number(0);
+    gv_token_times_add_encoded(&point.token_times, report.token_times, 1);
     for (uint32_t i = 0; i < view->count; i++) {
         /* A request at a prefill worker is at a decode worker, too. */
         if (view->workers[i].pool != GV_POOL_PREFILL) {
             struct gv_load load = gv_load_get(parts->shared->load, view->workers[i].index);
-            point.levels[GV_LEVEL_IN_FLIGHT] += (double)load.own_count + load.remote_count;
+            point.levels.in_flight.value += (double)load.own_count + load.remote_count;
         }
     }
-    gv_pressures_totals(parts->pressures, &point.levels[GV_LEVEL_ENGINE_WAITING],
-                        &point.levels[GV_LEVEL_KV_USAGE]);
     gv_history_add(history, &point);
 }
 
@@ -202,53 +186,49 @@ void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts 
         memcpy(recorder->digest, mesh.digest, sizeof mesh.digest);
         recorder->digest_changed_at_ms = now_ms;
     }
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    struct gv_report_saturation_list saturated = gv_pressures_saturated(&memory, parts->pressures);
     json_t *conditions = json_object();
     add_nodes(conditions, &mesh);
     add_workers(conditions, view);
-    add_models(conditions, parts->pressures);
+    add_models(conditions, &saturated);
     if (now_ms >= recorder->judged_at_ms + JUDGE_MS) {
         recorder->judged_at_ms = now_ms;
-        add_findings(conditions, parts, mesh.status_count[GV_MEMBER_ALIVE]);
+        add_findings(&memory, conditions, parts, mesh.status_count[GV_MEMBER_ALIVE],
+                     saturated.count > 0);
     }
     gv_events_step(&recorder->events, conditions, now_ms);
     if (gv_history_is_due(&recorder->history, step_ms, now_ms)) {
-        add_point(&recorder->history, parts, view, now_ms);
+        add_point(&memory, &recorder->history, parts, view, now_ms);
     }
+    gv_report_memory_deinit(&memory);
     gv_registry_release(shared->registry, view);
     gv_mesh_view_deinit(&mesh);
 }
 
-/* Set "since_ms" of the `items` that are not ready. `member` holds their names. */
-static void set_ages(const struct gv_events *events, const json_t *items, const char *noun,
-                     const char *member)
+static struct gv_maybe_count since_ms(struct gv_report_memory *memory,
+                                      const struct gv_events *events, const char *noun,
+                                      const char *name, const char *state)
 {
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        json_t *item = json_array_get(items, i);
-        if (strcmp(gv_json_text(item, "state"), "ready") == 0) {
-            continue;
-        }
-        json_t *subject = json_sprintf("%s %s", noun, gv_json_text(item, member));
-        int64_t age_ms = gv_events_age_ms(events, json_string_value(subject), gv_clock_us() / 1000);
-        if (age_ms >= 0) {
-            json_object_set_new(item, "since_ms", json_integer(age_ms));
-        }
-        json_decref(subject);
-    }
+    int64_t age_ms = strcmp(state, "ready") != 0
+                         ? gv_events_age_ms(events, gv_report_print(memory, "%s %s", noun, name),
+                                            gv_clock_us() / 1000)
+                         : -1;
+    return age_ms >= 0 ? gv_known_count((uint64_t)age_ms) : (struct gv_maybe_count){};
 }
 
-void gv_recorder_describe(const struct gv_admin_parts *parts, const json_t *histories,
-                          json_t *overview)
+void gv_recorder_describe(struct gv_report_memory *memory, const struct gv_recorder *recorder,
+                          struct gv_report_overview *overview)
 {
-    uint64_t step_ms = gv_history_step_ms(parts->shared->config->dashboard_window_ms);
-    json_object_set_new(overview, "events",
-                        gv_events_json(&parts->recorder->events, gv_clock_us() / 1000));
-    const json_t *groups = json_object_get(overview, "groups");
-    set_ages(&parts->recorder->events, json_object_get(overview, "nodes"), "Node", "name");
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        set_ages(&parts->recorder->events, json_object_get(json_array_get(groups, i), "workers"),
-                 "Worker", "url");
+    const struct gv_events *events = &recorder->events;
+    overview->events = gv_events_report(memory, events, gv_clock_us() / 1000);
+    GV_EACH (node, overview->nodes) {
+        node->since_ms = since_ms(memory, events, "Node", node->name, node->state);
     }
-    if (json_array_size(histories) > 0) {
-        json_object_set_new(overview, "history", gv_history_merge(histories, step_ms));
+    GV_EACH (group, overview->groups) {
+        GV_EACH (worker, group->workers) {
+            worker->since_ms = since_ms(memory, events, "Worker", worker->url, worker->state);
+        }
     }
 }

@@ -21,10 +21,9 @@ struct gv_recorder {
 /** Call it every second, after gv_pressures_tick(). */
 void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts *parts);
 
-/** Set "events" of `overview`, "since_ms" of its nodes and workers that are not ready, and
- * "history" if the array `histories` has that of any node. */
-void gv_recorder_describe(const struct gv_admin_parts *parts, const json_t *histories,
-                          json_t *overview);
+/** Set the events of `overview`, and since when its nodes and workers are not ready. */
+void gv_recorder_describe(struct gv_report_memory *memory, const struct gv_recorder *recorder,
+                          struct gv_report_overview *overview);
 
 /** Has the node had this digest for some seconds? Younger ones differ while operations travel. */
 bool gv_recorder_is_settled(const struct gv_recorder *recorder, const uint8_t digest[16],

@@ -1,8 +1,5 @@
 /*
  * report.c - GET /grapevine/v1/report: this node's part of the overview.
- *
- * Nodes of other versions read it: fields are added, never renamed. Times are ages, because clocks
- * differ.
  */
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
@@ -26,54 +23,50 @@
 
 #define REPORT_FORMAT 1
 
-static json_t *request_json(const struct gv_recent_request *request, uint64_t now_ms)
+static struct gv_report_request describe_request(struct gv_report_memory *memory,
+                                                 const struct gv_recent_request *recent,
+                                                 uint64_t now_ms)
 {
-    const struct gv_decision *decision = &request->decision;
-    const char *separator = strstr(request->key, "::");
-    uint64_t age_ms = now_ms > request->ended_at_ms ? now_ms - request->ended_at_ms : 0;
-    json_t *json = json_object();
-    json_object_set_new(json, "age_ms", json_integer((json_int_t)age_ms));
-    json_object_set_new(json, "request_id", gv_dashboard_text(request->request_id));
-    json_object_set_new(json, "model", gv_dashboard_text(separator != NULL ? separator + 2 : ""));
-    json_object_set_new(json, "worker", gv_dashboard_text(request->worker));
-    json_object_set_new(json, "prefill", gv_dashboard_text(request->prefill));
-    json_object_set_new(json, "status", json_integer(request->status));
-    json_object_set_new(json, "outcome", json_string(request->outcome));
-    json_object_set_new(json, "retries", json_integer(request->retry_count));
-    json_object_set_new(json, "total_ms", json_real((double)request->total_us / 1000));
-    if (request->queue_reason != NULL) {
-        json_object_set_new(json, "class", json_string(request->priority));
-        json_object_set_new(json, "queue_reason", json_string(request->queue_reason));
-        json_object_set_new(json, "queue_ms", json_real((double)request->queue_us / 1000));
-    }
-    if (request->first_byte_us > 0) {
-        json_object_set_new(json, "first_token_ms",
-                            json_real((double)request->first_byte_us / 1000));
+    const struct gv_decision *decision = &recent->decision;
+    const char *separator = strstr(recent->key, "::");
+    struct gv_report_request request = {
+        .age_ms = now_ms > recent->ended_at_ms ? now_ms - recent->ended_at_ms : 0,
+        .request_id = gv_report_text(memory, recent->request_id),
+        .model = gv_report_text(memory, separator != nullptr ? separator + 2 : ""),
+        .worker = gv_report_text(memory, recent->worker),
+        .prefill = gv_report_text(memory, recent->prefill),
+        .status = recent->status,
+        .outcome = recent->outcome,
+        .retries = recent->retry_count,
+        .total_ms = (double)recent->total_us / 1000,
+        .first_token_ms = {(double)recent->first_byte_us / 1000, recent->first_byte_us > 0}};
+    if (recent->queue_reason != nullptr) {
+        request.class = recent->priority;
+        request.queue_reason = recent->queue_reason;
+        request.queue_ms = gv_known_number((double)recent->queue_us / 1000);
     }
     if (decision->rule != GV_RULE_NONE) {
-        json_object_set_new(json, "rule", json_string(gv_rule_name(decision->rule)));
-        json_object_set_new(json, "why", json_string(gv_rule_meaning(decision->rule)));
-        json_object_set_new(json, "depth", json_integer(decision->depth));
-        json_object_set_new(json, "blocks", json_integer(decision->block_count));
-        json_object_set_new(json, "load", json_integer(gv_decision_worker_load(decision)));
-        json_object_set_new(json, "eligible", json_integer(decision->eligible_count));
+        request.rule = gv_rule_name(decision->rule);
+        request.why = gv_rule_meaning(decision->rule);
+        request.depth = gv_known_count(decision->depth);
+        request.blocks = gv_known_count(decision->block_count);
+        request.load = gv_known_count(gv_decision_worker_load(decision));
+        request.eligible = gv_known_count(decision->eligible_count);
     }
-    return json;
+    return request;
 }
 
-static void set_requests(json_t *report, struct gv_recent *recent, uint64_t now_ms)
+static void add_requests(struct gv_report_memory *memory, struct gv_report_part *report,
+                         struct gv_recent *recent, uint64_t now_ms)
 {
     uint32_t count;
     struct gv_recent_request *requests = gv_recent_copy(recent, &count);
-    json_t *good = json_array();
-    json_t *failed = json_array();
     for (uint32_t i = 0; i < count; i++) {
-        json_array_append_new(requests[i].has_failed ? failed : good,
-                              request_json(&requests[i], now_ms));
+        struct gv_report_request request = describe_request(memory, &requests[i], now_ms);
+        GV_REPORT_APPEND(memory, requests[i].has_failed ? &report->failures : &report->decisions,
+                         &request);
     }
     gv_mem_free(GV_MEM_GENERAL, requests);
-    json_object_set_new(report, "decisions", good);
-    json_object_set_new(report, "failures", failed);
 }
 
 static void add_cell(void *sum, const char *const *values, const struct gv_metric *cell)
@@ -82,36 +75,40 @@ static void add_cell(void *sum, const char *const *values, const struct gv_metri
     *(double *)sum += gv_metric_value(cell);
 }
 
-static json_int_t gauge(const char *name)
+static uint64_t gauge(const char *name)
 {
     double sum = 0;
     gv_metric_each(name, add_cell, &sum);
-    return (json_int_t)sum;
+    return sum > 0 ? (uint64_t)sum : 0;
 }
 
-static void add_alarm(json_t *alarms, const char *level, const char *text)
+static void add_alarm(struct gv_report_memory *memory, struct gv_report_alarm_list *alarms,
+                      const char *level, const char *text)
 {
-    json_array_append_new(alarms, json_pack("{s:s, s:s}", "level", level, "text", text));
+    const struct gv_report_alarm alarm = {level, text};
+    GV_REPORT_APPEND(memory, alarms, &alarm);
 }
 
-static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings, uint64_t now_ms)
+static struct gv_report_alarm_list list_alarms(struct gv_report_memory *memory,
+                                               const struct gv_admin_parts *parts, json_t *findings,
+                                               uint64_t now_ms)
 {
-    json_t *alarms = json_array();
+    struct gv_report_alarm_list alarms = {};
     struct gv_mesh_view view;
     if (parts->shared->panic != NULL && gv_panic_stats(parts->shared->panic, now_ms).is_on) {
-        add_alarm(alarms, "critical",
+        add_alarm(memory, &alarms, "critical",
                   "some requests find no healthy worker, so unhealthy ones are tried");
     }
     if (gauge("gv_tls_files_bad") > 0) {
-        add_alarm(alarms, "warning", "renewed certificate files cannot be used; the log says why");
+        add_alarm(memory, &alarms, "warning",
+                  "renewed certificate files cannot be used; the log says why");
     }
     if (gv_mesh_view_get(parts->mesh, &view) != GV_OK) {
         return alarms;
     }
     for (enum gv_alarm alarm = 0; alarm < GV_ALARM_COUNT; alarm++) {
-        /* Nodes up to version 0.4.0 learn of wrong clocks only from this warning. */
         if (view.alarms[alarm] && alarm != GV_ALARM_ALONE && alarm != GV_ALARM_LINK_FAILING) {
-            add_alarm(alarms, alarm == GV_ALARM_CLOCKS_DIFFER ? "warning" : "notice",
+            add_alarm(memory, &alarms, alarm == GV_ALARM_CLOCKS_DIFFER ? "warning" : "notice",
                       gv_alarm_text(alarm));
         }
     }
@@ -121,41 +118,30 @@ static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings,
     return alarms;
 }
 
-static bool is_out(const struct gv_worker *worker)
+/* Each node has its own health checks and circuit breakers. A breaker opens only at nodes that have
+ * sent requests, whereas all check the health. So only `not_ready` shows that nodes differ in what
+ * they reach. */
+static void add_avoided(struct gv_report_memory *memory, struct gv_report_part *report,
+                        const struct gv_proxy_shared *shared, const struct gv_registry_view *view)
 {
-    return worker->state == GV_WORKER_NOT_READY && !gv_worker_is_loopback_only(worker);
-}
-
-/* Each node has its own health checks and circuit breakers. */
-static json_t *avoided_json(const struct gv_proxy_shared *shared,
-                            const struct gv_registry_view *view)
-{
-    json_t *urls = json_array();
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (is_out(worker) ||
-            gv_breakers_state(shared->breakers, worker->index) != GV_BREAKER_CLOSED) {
-            json_array_append_new(urls, json_string(worker->url));
+        bool is_out = worker->state == GV_WORKER_NOT_READY && !gv_worker_is_loopback_only(worker);
+        if (!is_out && gv_breakers_state(shared->breakers, worker->index) == GV_BREAKER_CLOSED) {
+            continue;
+        }
+        const struct gv_report_line url = {gv_report_print(memory, "%s", worker->url)};
+        GV_REPORT_APPEND(memory, &report->avoided, &url);
+        if (is_out) {
+            const struct gv_report_named_text reason = {url.text,
+                                                        gv_report_text(memory, worker->reason)};
+            GV_REPORT_APPEND(memory, &report->not_ready, &reason);
         }
     }
-    return urls;
 }
 
-/* A circuit breaker opens only at nodes that have sent requests, whereas all check the health. So
- * only this shows that nodes differ in what they reach. */
-static json_t *not_ready_json(const struct gv_registry_view *view)
-{
-    json_t *reasons = json_object();
-    for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        if (is_out(worker)) {
-            json_object_set_new(reasons, worker->url, gv_dashboard_text(worker->reason));
-        }
-    }
-    return reasons;
-}
-
-json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history)
+struct gv_report_part gv_dashboard_own_report(struct gv_report_memory *memory,
+                                              const struct gv_admin_parts *parts)
 {
     const struct gv_proxy_shared *shared = parts->shared;
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
@@ -165,33 +151,28 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_h
                           : !gv_readiness_takes_requests(shared->config, shared->load, view)
                               ? "too few workers are ready"
                               : NULL;
-    json_t *json = gv_window_json(parts->window, now_ms);
-    json_object_set_new(json, "format", json_integer(REPORT_FORMAT));
-    json_object_set_new(json, "node", json_string(shared->node_name));
-    json_object_set_new(json, "ready", json_boolean(why_not == NULL));
-    json_object_set_new(json, "reason", json_string(why_not != NULL ? why_not : ""));
-    json_object_set_new(json, "uptime_s",
-                        json_integer((json_int_t)(now_ms - parts->started_at_ms) / 1000));
-    json_object_set_new(json, "in_flight",
-                        json_integer((json_int_t)gv_load_own_total(shared->load)));
-    json_object_set_new(json, "waiting", json_integer(gauge("gv_admission_waiting")));
-    json_object_set_new(json, "admission", gv_queue_state_json(shared));
+    struct gv_report_part report = gv_window_report(memory, parts->window, now_ms);
+    report.format = REPORT_FORMAT;
+    report.node = shared->node_name;
+    report.ready = why_not == nullptr;
+    report.reason = gv_report_print(memory, "%s", gv_or_empty(why_not));
+    report.uptime_s = (now_ms - parts->started_at_ms) / 1000;
+    report.in_flight = gv_load_own_total(shared->load);
+    report.waiting = gauge("gv_admission_waiting");
+    report.admission = gv_queue_state_report(memory, shared);
     json_t *findings = json_object();
-    json_object_set_new(json, "alarms", alarms_json(parts, findings, now_ms));
+    report.alarms = list_alarms(memory, parts, findings, now_ms);
     gv_findings_of_providers(findings, shared);
     gv_findings_of_setup(findings, parts, view);
-    gv_findings_of_engines(findings, parts, view, json);
-    json_object_set_new(json, "findings", findings);
-    json_object_set_new(json, "avoided", avoided_json(shared, view));
-    json_object_set_new(json, "not_ready", not_ready_json(view));
-    json_object_set_new(json, "tenants", gv_spending_report(now_ms));
-    json_object_set_new(json, "overflow", gv_overflow_report());
-    if (with_history) {
-        json_object_set_new(json, "history", gv_history_encode(&parts->recorder->history, now_ms));
-    }
-    set_requests(json, shared->recent, now_ms);
+    gv_findings_of_engines(findings, parts, view, &report);
+    report.findings = gv_findings_report(memory, findings);
+    json_decref(findings);
+    add_avoided(memory, &report, shared, view);
+    report.tenants = gv_spending_report(memory, now_ms);
+    report.overflow = gv_overflow_report(memory);
+    add_requests(memory, &report, shared->recent, now_ms);
     gv_registry_release(shared->registry, view);
-    return json;
+    return report;
 }
 
 bool gv_dashboard_wants_history(const struct gv_admin_request *request)
@@ -200,21 +181,24 @@ bool gv_dashboard_wants_history(const struct gv_admin_request *request)
     return gv_request_parameter(request, "history", value, sizeof value) && value[0] == '1';
 }
 
-json_t *gv_dashboard_with_details(const struct gv_admin_parts *parts, json_t *report,
-                                  const struct gv_prefill_query *query)
+void gv_dashboard_add_details(struct gv_report_memory *memory, const struct gv_admin_parts *parts,
+                              const struct gv_prefill_query *query, bool with_history,
+                              struct gv_report_part *report)
 {
+    uint64_t now_ms = gv_clock_us() / 1000;
+    if (with_history) {
+        report->history = gv_history_report(memory, &parts->recorder->history, now_ms);
+    }
     if (parts->shared->config->prefill_history_bytes > 0) {
-        json_object_set_new(report, "prefill", gv_prefill_report(query, gv_clock_us() / 1000));
+        report->prefill = gv_report_keep(memory, gv_prefill_report(query, now_ms));
     }
-    json_object_set_new(report, "sessions",
-                        gv_session_counts_report(parts->shared->turn_log, gv_session_clock_now()));
-    json_t *status = gv_cluster_api_membership(parts);
-    if (json_array_size(json_object_get(status, "members")) > 1) {
-        json_object_set_new(report, "config", gv_config_api_json(parts, true));
-        json_object_set_new(report, "keys", gv_keys_api_json(parts));
+    report->sessions =
+        gv_session_counts_report(memory, parts->shared->turn_log, gv_session_clock_now());
+    report->status = gv_report_keep(memory, gv_cluster_api_membership(parts));
+    if (json_array_size(json_object_get(report->status, "members")) > 1) {
+        report->config = gv_report_keep(memory, gv_config_api_json(parts, true));
+        report->keys = gv_report_keep(memory, gv_keys_api_json(parts));
     }
-    json_object_set_new(report, "status", status);
-    return report;
 }
 
 bool gv_dashboard_prefill_query(const struct gv_admin_request *request,
@@ -243,7 +227,12 @@ void gv_dashboard_report(const struct gv_admin_parts *parts, const struct gv_adm
 {
     struct gv_prefill_query query;
     if (gv_dashboard_prefill_query(request, &query, response)) {
-        json_t *report = gv_dashboard_report_json(parts, gv_dashboard_wants_history(request));
-        gv_response_json(response, 200, gv_dashboard_with_details(parts, report, &query));
+        struct gv_report_memory memory;
+        gv_report_memory_init(&memory);
+        struct gv_report_part report = gv_dashboard_own_report(&memory, parts);
+        gv_dashboard_add_details(&memory, parts, &query, gv_dashboard_wants_history(request),
+                                 &report);
+        gv_response_json(response, 200, GV_REPORT_ENCODE(&memory, part, &report));
+        gv_report_memory_deinit(&memory);
     }
 }

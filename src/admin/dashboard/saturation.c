@@ -1,8 +1,6 @@
 /* saturation.c - see saturation.h. */
 #include "admin/dashboard/saturation.h"
 
-#include "admin/dashboard/dashboard.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -212,8 +210,9 @@ static void describe_remedy(const struct gv_saturation *state, struct gv_engine_
     }
 }
 
-json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_counts engines,
-                           uint64_t now_ms)
+const struct gv_report_saturation *
+gv_saturation_describe(struct gv_report_memory *memory, const struct gv_saturation *state,
+                       const char *key, struct gv_engine_counts engines, uint64_t now_ms)
 {
     const struct gv_pressure *seen = &state->evidence;
     if (state->cause == GV_SATURATION_NONE) {
@@ -223,16 +222,20 @@ json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_c
     char remedy[sizeof seen->slowest + 320];
     describe_cause(state, why, sizeof why);
     describe_remedy(state, engines, remedy, sizeof remedy);
-    json_t *json = json_pack(
-        "{s:s, s:o, s:o, s:I, s:I}", "cause", gv_saturation_cause_name(state->cause), "evidence",
-        json_sprintf("%s: %" PRIu64 " wait at engines and %" PRIu64 " at nodes, %" PRIu64 " run.",
-                     why, seen->engine_waiting, seen->queued, seen->running),
-        "remedy", gv_dashboard_text(remedy), "since_ms",
-        (json_int_t)(now_ms > state->since_ms ? now_ms - state->since_ms : 0), "more_engines",
-        (json_int_t)more_engines(engines));
-    json_object_set_new(json, "summary", json_string(summary_of(state)));
-    if (state->cause == GV_SATURATION_SLOW_WORKER) {
-        json_object_set_new(json, "worker", gv_dashboard_text(seen->slowest));
-    }
-    return json;
+    struct gv_report_saturation saturation = {
+        .key = gv_report_text(memory, key),
+        .cause = gv_saturation_cause_name(state->cause),
+        .summary = summary_of(state),
+        .evidence = gv_report_print(
+            memory, "%s: %" PRIu64 " wait at engines and %" PRIu64 " at nodes, %" PRIu64 " run.",
+            why, seen->engine_waiting, seen->queued, seen->running),
+        .remedy = gv_report_text(memory, remedy),
+        .since_ms = now_ms > state->since_ms ? now_ms - state->since_ms : 0,
+        .more_engines = more_engines(engines),
+        .worker = state->cause == GV_SATURATION_SLOW_WORKER ? gv_report_text(memory, seen->slowest)
+                                                            : nullptr};
+    saturation.text =
+        gv_report_print(memory, "%s has been saturated for %" PRIu64 " s. %s %s", saturation.key,
+                        saturation.since_ms / 1000, saturation.evidence, saturation.remedy);
+    return GV_REPORT_COPY(memory, &saturation);
 }

@@ -8,8 +8,7 @@
 #ifndef GV_ADMIN_DASHBOARD_SATURATION_H
 #define GV_ADMIN_DASHBOARD_SATURATION_H
 
-#include <jansson.h>
-#include <stdint.h>
+#include "grapevine/report/report.h"
 
 #define GV_SATURATION_WAITING_MIN   2    /* requests; fewer begin nothing */
 #define GV_SATURATION_BEGIN_SHARE   0.25 /* waiting requests for each running one */
@@ -80,9 +79,9 @@ const char *gv_saturation_cause_name(enum gv_saturation_cause cause);
 void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *pressure,
                         uint64_t now_ms);
 
-/** "cause", "summary", "evidence", "remedy", "since_ms", "more_engines" and for a slow one
- * "worker". A new reference; NULL if the model is not saturated. */
-json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_counts engines,
-                           uint64_t now_ms);
+/** The saturation of the model with this `key`; NULL if it is not saturated. */
+const struct gv_report_saturation *
+gv_saturation_describe(struct gv_report_memory *memory, const struct gv_saturation *state,
+                       const char *key, struct gv_engine_counts engines, uint64_t now_ms);
 
 #endif

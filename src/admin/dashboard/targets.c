@@ -10,16 +10,19 @@
 
 static void count_sums(json_t *counts, const struct gv_attainment_sums *sums)
 {
-    for (enum gv_ttft_result i = GV_TTFT_MET; i < GV_TTFT_RESULT_COUNT; i++) {
-        gv_tally_count(counts, gv_ttft_result_name(i), (json_int_t)sums->results[i]);
-    }
+#define COUNT(field, value)                                                                        \
+    gv_tally_count(counts, GV_REPORT_NAME(target_counts, field), (json_int_t)(value))
+    COUNT(met, sums->results[GV_TTFT_MET]);
+    COUNT(missed, sums->results[GV_TTFT_MISSED]);
+    COUNT(unknown, sums->results[GV_TTFT_UNKNOWN]);
     if (sums->late_count > 0) {
-        gv_tally_count(counts, "late", (json_int_t)sums->late_count);
-        gv_tally_count(counts, "queued", (json_int_t)sums->queued_count);
-        gv_tally_count(counts, "late_ms", (json_int_t)sums->late_ms);
-        gv_tally_count(counts, "queue_ms", (json_int_t)sums->queue_ms);
-        gv_tally_count(counts, "longest_ms", (json_int_t)sums->longest_ms);
+        COUNT(late, sums->late_count);
+        COUNT(queued, sums->queued_count);
+        COUNT(late_ms, sums->late_ms);
+        COUNT(queue_ms, sums->queue_ms);
+        COUNT(longest_ms, sums->longest_ms);
     }
+#undef COUNT
 }
 
 static void count_row(void *tally, const struct gv_attainment_row *row)
@@ -41,7 +44,15 @@ void gv_targets_take(json_t *tally)
     gv_attainment_take(count_row, tally);
 }
 
-json_t *gv_targets_estimate(const struct gv_demand *demand, const char *model)
+struct gv_report_source_targets_list gv_targets_report(struct gv_report_memory *memory,
+                                                       json_t *tally)
+{
+    json_t *json = json_pack("{s:O?}", GV_REPORT_NAME(part, attainment), tally);
+    return GV_REPORT_DECODE(memory, part, gv_report_keep(memory, json)).attainment;
+}
+
+bool gv_targets_estimate(const struct gv_demand *demand, const char *model,
+                         struct gv_report_ttft_estimate *estimate)
 {
     const struct gv_need *worst = NULL;
     for (enum gv_pool pool = 0; demand != NULL && pool < GV_POOL_COUNT; pool++) {
@@ -51,118 +62,117 @@ json_t *gv_targets_estimate(const struct gv_demand *demand, const char *model)
             worst = need;
         }
     }
-    if (worst == NULL) {
-        return NULL;
+    if (worst != nullptr) {
+        *estimate =
+            (struct gv_report_ttft_estimate){.pool = gv_pool_name(worst->pool),
+                                             .target_ms = (uint64_t)worst->target_ms,
+                                             .attainable_ms = (uint64_t)worst->attainable_ms,
+                                             .ready_engines = worst->ready_engines,
+                                             .target_engines = worst->target_engines};
     }
-    return json_pack("{s:s, s:I, s:I, s:I, s:I}", "pool", gv_pool_name(worst->pool), "target_ms",
-                     (json_int_t)worst->target_ms, "attainable_ms",
-                     (json_int_t)worst->attainable_ms, "ready_engines",
-                     (json_int_t)worst->ready_engines, "target_engines",
-                     (json_int_t)worst->target_engines);
+    return worst != nullptr;
 }
 
-static json_int_t count_of(const json_t *counts, const char *name)
+/* Unknown results are no misses, since long responses would otherwise look like a slow fleet. */
+static struct gv_report_attained describe_counts(struct gv_report_memory *memory,
+                                                 const struct gv_report_target_counts *counts)
 {
-    return json_integer_value(json_object_get(counts, name));
+    uint64_t missed = counts->missed.value;
+    uint64_t requests = counts->met.value + missed + counts->unknown.value;
+    uint64_t late_count = counts->late.value;
+    struct gv_report_attained figures = {
+        .requests = requests,
+        .missed = missed,
+        .unknown = counts->unknown.value,
+        .share = requests > 0 ? (double)(requests - missed) / (double)requests : 1};
+    if (late_count > 0) {
+        const struct gv_report_late_requests late = {.requests = late_count,
+                                                     .by_queueing = counts->queued.value,
+                                                     .mean_ms = counts->late_ms.value / late_count,
+                                                     .mean_queue_ms =
+                                                         counts->queue_ms.value / late_count,
+                                                     .longest_ms = counts->longest_ms.value};
+        figures.late = GV_REPORT_COPY(memory, &late);
+    }
+    return figures;
 }
 
-/* The figures of a model or a tenant, whose `name` is given as `label`; NULL without requests.
- * Unknown results are no misses, since long responses would otherwise look like a slow fleet. */
-static json_t *describe_counts(const char *label, const char *name, const json_t *counts)
+static bool is_worse(const struct gv_report_attained *a, const struct gv_report_attained *b)
 {
-    json_int_t missed = count_of(counts, "missed");
-    json_int_t requests = count_of(counts, "met") + missed + count_of(counts, "unknown");
-    json_int_t late = count_of(counts, "late");
-    if (requests <= 0) {
-        return NULL;
-    }
-    json_t *json = json_pack("{s:s, s:I, s:I, s:I, s:f}", label, name, "requests", requests,
-                             "missed", missed, "unknown", count_of(counts, "unknown"), "share",
-                             (double)(requests - missed) / (double)requests);
-    if (late > 0) {
-        json_object_set_new(json, "late",
-                            json_pack("{s:I, s:I, s:I, s:I, s:I}", "requests", late, "by_queueing",
-                                      count_of(counts, "queued"), "mean_ms",
-                                      count_of(counts, "late_ms") / late, "mean_queue_ms",
-                                      count_of(counts, "queue_ms") / late, "longest_ms",
-                                      count_of(counts, "longest_ms")));
-    }
-    return json;
+    return a->missed != b->missed ? a->missed > b->missed : a->requests > b->requests;
 }
 
-static bool is_worse(const json_t *a, const json_t *b)
+static bool is_worse_tenant(const void *first, const void *second)
 {
-    const char *name = count_of(a, "missed") != count_of(b, "missed") ? "missed" : "requests";
-    return count_of(a, name) > count_of(b, name);
+    const struct gv_report_tenant_attainment *a = first;
+    const struct gv_report_tenant_attainment *b = second;
+    return is_worse(&a->figures, &b->figures);
 }
 
-/* `list` takes `item`, which may be NULL. */
-static void insert_by_misses(json_t *list, json_t *item)
+/* The targets of the operator come before those of clients. */
+static bool is_worse_model(const void *first, const void *second)
 {
-    size_t at = json_array_size(list);
-    while (at > 0 && is_worse(item, json_array_get(list, at - 1))) {
-        at -= 1;
+    const struct gv_report_attainment *a = first;
+    const struct gv_report_attainment *b = second;
+    if (strcmp(a->source, b->source) != 0) {
+        return strcmp(a->source, gv_target_source_name(GV_TARGET_OF_OPERATOR)) == 0;
     }
-    json_array_insert_new(list, at, item);
-}
-
-static void set_target(json_t *json, uint32_t target_ms)
-{
-    if (target_ms > 0) {
-        json_object_set_new(json, "target_ms", json_integer(target_ms));
-    }
+    return is_worse(&a->figures, &b->figures);
 }
 
 /* `config` is NULL for the targets of clients, which differ from request to request. */
-static json_t *describe_model(const char *model, json_t *tenants, const struct gv_config *config)
+static struct gv_report_attainment describe_model(struct gv_report_memory *memory,
+                                                  const struct gv_report_model_targets *sums,
+                                                  const struct gv_config *config)
 {
-    json_t *json = describe_counts("model", model, json_object_get(tenants, ""));
-    json_t *list = json_array();
+    struct gv_report_attainment model = {.model = sums->model};
     uint32_t common_ms = 0;
-    const char *name = NULL;
-    json_t *counts = NULL;
-    json_object_foreach(tenants, name, counts)
-    {
-        if (name[0] == '\0') {
-            continue;
+    GV_EACH (sum, sums->tenants) {
+        struct gv_report_tenant_attainment tenant = {sum->tenant,
+                                                     describe_counts(memory, &sum->counts)};
+        if (sum->tenant[0] == '\0') {
+            model.figures = tenant.figures;
+        } else if (tenant.figures.requests > 0) {
+            uint32_t target_ms =
+                config != nullptr
+                    ? gv_sender_of(config, gv_slice_text(sum->tenant), GV_PRIORITY_DEFAULT)
+                          .target_ms
+                    : 0;
+            common_ms = model.tenants.count == 0 || target_ms == common_ms ? target_ms : 0;
+            tenant.figures.target_ms = (struct gv_maybe_count){target_ms, target_ms > 0};
+            GV_REPORT_INSERT(memory, &model.tenants, &tenant, is_worse_tenant,
+                             GV_TARGETS_TENANTS_SHOWN);
         }
-        uint32_t target_ms =
-            config != NULL
-                ? gv_sender_of(config, gv_slice_text(name), GV_PRIORITY_DEFAULT).target_ms
-                : 0;
-        common_ms = json_array_size(list) == 0 || target_ms == common_ms ? target_ms : 0;
-        json_t *tenant = describe_counts("tenant", name, counts);
-        set_target(tenant, target_ms);
-        insert_by_misses(list, tenant);
-        json_array_remove(list, GV_TARGETS_TENANTS_SHOWN);
     }
-    if (json_array_size(list) == 1 && json_object_get(tenants, GV_USAGE_TOTALS_NO_TENANT) != NULL) {
-        json_array_clear(list);
+    if (model.tenants.count == 1 &&
+        strcmp(model.tenants.items[0].tenant, GV_USAGE_TOTALS_NO_TENANT) == 0) {
+        model.tenants.count = 0;
     }
-    set_target(json, common_ms);
-    json_object_set_new(json, "tenants", list);
-    return json;
+    model.figures.target_ms = (struct gv_maybe_count){common_ms, common_ms > 0};
+    return model;
 }
 
-json_t *gv_targets_describe(json_t *tally, const struct gv_config *config,
-                            const struct gv_demand *demand)
+struct gv_report_attainment_list
+gv_targets_describe(struct gv_report_memory *memory,
+                    const struct gv_report_source_targets_list *sums,
+                    const struct gv_config *config, const struct gv_demand *demand)
 {
-    json_t *all = json_array();
-    for (enum gv_target_source source = 0; source < GV_TARGET_SOURCE_COUNT; source++) {
-        bool is_operators = source == GV_TARGET_OF_OPERATOR;
-        json_t *list = json_array();
-        const char *model = NULL;
-        json_t *tenants = NULL;
-        json_object_foreach(json_object_get(tally, gv_target_source_name(source)), model, tenants)
-        {
-            json_t *json = describe_model(model, tenants, is_operators ? config : NULL);
-            json_object_set_new(json, "source", json_string(gv_target_source_name(source)));
-            json_object_set_new(json, "estimate",
-                                is_operators ? gv_targets_estimate(demand, model) : NULL);
-            insert_by_misses(list, json);
+    struct gv_report_attainment_list all = {};
+    GV_EACH (source, *sums) {
+        bool is_operators =
+            strcmp(source->source, gv_target_source_name(GV_TARGET_OF_OPERATOR)) == 0;
+        GV_EACH (sum, source->models) {
+            struct gv_report_attainment model =
+                describe_model(memory, sum, is_operators ? config : nullptr);
+            struct gv_report_ttft_estimate estimate;
+            model.source = source->source;
+            if (is_operators && gv_targets_estimate(demand, sum->model, &estimate)) {
+                model.estimate = GV_REPORT_COPY(memory, &estimate);
+            }
+            if (model.figures.requests > 0) {
+                GV_REPORT_INSERT(memory, &all, &model, is_worse_model, SIZE_MAX);
+            }
         }
-        json_array_extend(all, list);
-        json_decref(list);
     }
     return all;
 }

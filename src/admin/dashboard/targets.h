@@ -8,9 +8,8 @@
 #define GV_ADMIN_DASHBOARD_TARGETS_H
 
 #include "grapevine/config/config.h"
+#include "grapevine/report/report.h"
 #include "grapevine/routing/estimation/demand.h"
-
-#include <jansson.h>
 
 /* Limit of monitoring: Tenants of a model whose TTFT attainment the overview lists. Beyond: Those
  * with the most misses are shown. */
@@ -19,12 +18,19 @@
 /** Move the proxy's latest results into such a tally. */
 void gv_targets_take(json_t *tally);
 
-/** The member "attainment" of the overview. `demand` may be NULL. A new reference, or NULL. */
-json_t *gv_targets_describe(json_t *tally, const struct gv_config *config,
-                            const struct gv_demand *demand);
+/** Such a tally as a part of a report. */
+struct gv_report_source_targets_list gv_targets_report(struct gv_report_memory *memory,
+                                                       json_t *tally);
 
-/** What the model's engines can attain, in the pool that is furthest from its target. A new
- * reference; NULL unless requests with a target are queued. */
-json_t *gv_targets_estimate(const struct gv_demand *demand, const char *model);
+/** The attainment of the overview, from that of one report or of all. `demand` may be NULL. */
+struct gv_report_attainment_list
+gv_targets_describe(struct gv_report_memory *memory,
+                    const struct gv_report_source_targets_list *sums,
+                    const struct gv_config *config, const struct gv_demand *demand);
+
+/** What the model's engines can attain, in the pool that is furthest from its target. false unless
+ * requests with a target are queued. */
+bool gv_targets_estimate(const struct gv_demand *demand, const char *model,
+                         struct gv_report_ttft_estimate *estimate);
 
 #endif

@@ -2,8 +2,6 @@
 #include "admin/dashboard/token_times.h"
 
 #include "admin/dashboard/figures.h"
-#include "admin/verdict/tally.h"
-#include "grapevine/verdict/json.h"
 
 #include <math.h>
 #include <string.h>
@@ -85,49 +83,41 @@ static double first_token_ms(const struct gv_token_times *times, double share)
     return fmax(quantile_ms(times->of[GV_TOKEN_TIME_FIRST], share), quantile_ms(all, share));
 }
 
-static void set_known(json_t *traffic, const char *name, double ms)
+static void set_known(struct gv_maybe_number *figure, double ms)
 {
     if (ms >= 0) {
-        json_object_set_new(traffic, name, json_real(ms));
+        *figure = gv_known_number(ms);
     }
 }
 
-void gv_token_times_describe(const struct gv_token_times *times, bool with_first, json_t *traffic)
+void gv_token_times_describe(const struct gv_token_times *times, struct gv_report_traffic *traffic)
 {
     const double *between = times->of[GV_TOKEN_TIME_BETWEEN];
-    if (with_first) {
-        set_known(traffic, "first_token_p50_ms", first_token_ms(times, 0.5));
-        set_known(traffic, "first_token_p95_ms", first_token_ms(times, 0.95));
-    }
-    set_known(traffic, "between_tokens_p50_ms", quantile_ms(between, 0.5));
-    set_known(traffic, "between_tokens_p95_ms", quantile_ms(between, 0.95));
+    set_known(&traffic->first_token_p50_ms, first_token_ms(times, 0.5));
+    set_known(&traffic->first_token_p95_ms, first_token_ms(times, 0.95));
+    set_known(&traffic->between_tokens_p50_ms, quantile_ms(between, 0.5));
+    set_known(&traffic->between_tokens_p95_ms, quantile_ms(between, 0.95));
 }
 
-static double sum_of(const json_t *json, const char *list, const char *name)
+void gv_token_times_describe_majority(struct gv_report_memory *memory,
+                                      const struct gv_token_times *times,
+                                      struct gv_report_overview *overview)
 {
-    double sum = 0;
-    for (size_t i = 0; i < json_array_size(json_object_get(json, list)); i++) {
-        sum += gv_tally_get(json_array_get(json_object_get(json, list), i), name);
+    struct gv_report_most_wait most = {.p50_ms =
+                                           quantile_ms(times->of[GV_TOKEN_TIME_WAITING], 0.5)};
+    GV_EACH (node, overview->nodes) {
+        most.open += (double)(node->waiting.value + node->queued.value);
     }
-    return sum;
-}
-
-void gv_token_times_describe_majority(const struct gv_token_times *times, json_t *overview)
-{
-    double open = sum_of(overview, "nodes", "waiting") + sum_of(overview, "nodes", "queued");
-    double queued = open + sum_of(overview, "groups", "engine_waiting");
-    size_t at;
-    json_t *group;
-    json_array_foreach(json_object_get(overview, "groups"), at, group)
-    {
-        /* A request at a prefill worker is at a decode worker, too. */
-        open += gv_json_is(group, "pool", "prefill") ? 0 : sum_of(group, "workers", "in_flight");
+    most.queued = most.open;
+    GV_EACH (group, overview->groups) {
+        most.queued += (double)group->engine_waiting.value;
+        GV_EACH (worker, group->workers) {
+            /* A request at a prefill worker is at a decode worker, too. */
+            most.open += strcmp(group->pool, "prefill") == 0 ? 0 : (double)worker->in_flight;
+        }
     }
-    double wait_ms = quantile_ms(times->of[GV_TOKEN_TIME_WAITING], 0.5);
-    queued = fmin(queued, open);
-    if (2 * queued > open && wait_ms > first_token_ms(times, 0.5)) {
-        json_object_set_new(
-            overview, "most_wait",
-            json_pack("{s:f, s:f, s:f}", "queued", queued, "open", open, "p50_ms", wait_ms));
+    most.queued = fmin(most.queued, most.open);
+    if (2 * most.queued > most.open && most.p50_ms > first_token_ms(times, 0.5)) {
+        overview->most_wait = GV_REPORT_COPY(memory, &most);
     }
 }

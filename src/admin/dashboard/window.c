@@ -252,7 +252,8 @@ static json_t *sum_steps(const struct gv_window *window, json_t *const tallies[G
     return sum;
 }
 
-static void set_token_times(const struct gv_window *window, json_t *json, uint64_t now_ms)
+static void set_token_times(struct gv_report_memory *memory, const struct gv_window *window,
+                            struct gv_report_part *report, uint64_t now_ms)
 {
     struct gv_slice name;
     void *value;
@@ -266,12 +267,13 @@ static void set_token_times(const struct gv_window *window, json_t *json, uint64
         json_object_setn_new(models, (const char *)name.data, name.len,
                              gv_token_times_encode(&times));
     }
-    json_object_set_new(json, "waits", add_waits(&total, models, now_ms));
-    json_object_set_new(json, "token_times", gv_token_times_encode(&total));
-    json_object_set_new(json, "model_token_times", models);
+    report->waits = gv_report_keep(memory, add_waits(&total, models, now_ms));
+    report->token_times = gv_report_keep(memory, gv_token_times_encode(&total));
+    report->model_token_times = gv_report_keep(memory, models);
 }
 
-json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
+struct gv_report_part gv_window_report(struct gv_report_memory *memory, struct gv_window *window,
+                                       uint64_t now_ms)
 {
     struct gv_slice url;
     void *series;
@@ -296,11 +298,12 @@ json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
                                  gv_figures_encode(&counts));
         }
     }
-    json_t *json = json_pack("{s:I, s:o, s:o}", "window_ms",
-                             (json_int_t)(now_ms - window->read_at_ms[window->oldest]), "counts",
-                             gv_figures_encode(&total), "workers", workers);
-    json_object_set_new(json, "causes", causes);
-    json_object_set_new(json, "attainment", sum_steps(window, window->targets));
-    set_token_times(window, json, now_ms);
-    return json;
+    struct gv_report_part report = {.window_ms = now_ms - window->read_at_ms[window->oldest],
+                                    .counts = gv_report_keep(memory, gv_figures_encode(&total)),
+                                    .workers = gv_report_keep(memory, workers),
+                                    .causes = gv_report_keep(memory, causes)};
+    report.attainment =
+        gv_targets_report(memory, gv_report_keep(memory, sum_steps(window, window->targets)));
+    set_token_times(memory, window, &report, now_ms);
+    return report;
 }

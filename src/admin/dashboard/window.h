@@ -37,10 +37,9 @@ void gv_window_deinit(struct gv_window *window);
 /** Call it often; it takes a reading when a step of `length_ms` has passed. */
 void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_ms);
 
-/** {"window_ms": N, "counts": COUNTS, "workers": {URL: COUNTS}}, see gv_figures_encode(). A new
- * reference. It also has "token_times", see gv_token_times_encode(), and the same for each model in
- * "model_token_times". "causes" and "waits" are the tallies of verdict/findings.h, and
- * "attainment" is that of targets.h. */
-json_t *gv_window_json(struct gv_window *window, uint64_t now_ms);
+/** A report that has only the window's fields. Its counts are those of gv_figures_encode() and
+ * gv_token_times_encode(). Its causes and waits are the tallies of verdict/findings.h. */
+struct gv_report_part gv_window_report(struct gv_report_memory *memory, struct gv_window *window,
+                                       uint64_t now_ms);
 
 #endif

@@ -87,9 +87,9 @@ static double ratio(double part, double whole)
     return whole > 0 ? part / whole : 0;
 }
 
-static json_t *rounded(double value)
+static uint64_t rounded(double value)
 {
-    return json_integer(llround(value));
+    return (uint64_t)llround(fmax(value, 0));
 }
 
 /* The cause up to `last` that has the most tokens, other than NEW. */
@@ -117,7 +117,8 @@ static double evicted_age_s(const struct gv_prefill_sums *sums)
 }
 
 /* Say how often a section changes, and where on average. */
-static json_t *change_finding(const struct gv_prefill_sums *sums, enum gv_section section)
+static const char *change_finding(struct gv_report_memory *memory,
+                                  const struct gv_prefill_sums *sums, enum gv_section section)
 {
     double changes = sums->of[GV_PREFILL_SUM_CHANGES + section];
     double requests = sums->of[GV_PREFILL_SUM_REQUESTS];
@@ -135,60 +136,63 @@ static json_t *change_finding(const struct gv_prefill_sums *sums, enum gv_sectio
     } else if (section >= GV_SECTION_TOOLS) {
         (void)snprintf(where, sizeof where, ", about %.1f KiB from %s start", offset / 1024, whose);
     }
-    return json_sprintf("%s %s%s", texts[gv_prefill_cause_of(section)].finding, often, where);
+    return gv_report_print(memory, "%s %s%s", texts[gv_prefill_cause_of(section)].finding, often,
+                           where);
 }
 
-static json_t *finding_of(const struct gv_prefill_sums *sums, enum gv_prefill_cause cause)
+static const char *finding_of(struct gv_report_memory *memory, const struct gv_prefill_sums *sums,
+                              enum gv_prefill_cause cause)
 {
     if (gv_prefill_cause_is_change(cause)) {
-        return change_finding(sums, (enum gv_section)(cause - GV_PREFILL_CHANGED_SALT));
+        return change_finding(memory, sums, (enum gv_section)(cause - GV_PREFILL_CHANGED_SALT));
     }
     if (cause == GV_PREFILL_PARTIAL_BLOCK) {
-        return json_sprintf("%s of %.0f tokens", texts[cause].finding,
-                            ratio(sums->of[GV_PREFILL_SUM_BLOCK_SIZES], tokens_of(sums, cause)));
+        return gv_report_print(memory, "%s of %.0f tokens", texts[cause].finding,
+                               ratio(sums->of[GV_PREFILL_SUM_BLOCK_SIZES], tokens_of(sums, cause)));
     }
-    return cause == GV_PREFILL_EVICTED ? json_sprintf("%s, which is after %.0f s on average",
-                                                      texts[cause].finding, evicted_age_s(sums))
-                                       : json_string(texts[cause].finding);
+    return cause == GV_PREFILL_EVICTED
+               ? gv_report_print(memory, "%s, which is after %.0f s on average",
+                                 texts[cause].finding, evicted_age_s(sums))
+               : texts[cause].finding;
 }
 
-static void set_sums(json_t *json, const struct gv_prefill_sums *sums, enum gv_prefill_cause cause)
+static struct gv_report_prefill_sums describe_sums(struct gv_report_memory *memory,
+                                                   const struct gv_prefill_sums *sums,
+                                                   enum gv_prefill_cause cause)
 {
-    json_t *causes = json_object();
-    json_int_t cached = llround(sums->of[GV_PREFILL_SUM_CACHED]);
-    json_int_t computed = 0;
+    struct gv_report_prefill_sums described = {
+        .requests = rounded(ceil(sums->of[GV_PREFILL_SUM_REQUESTS])),
+        .cached_tokens = rounded(sums->of[GV_PREFILL_SUM_CACHED]),
+        .loaded_tokens = rounded(sums->of[GV_PREFILL_SUM_LOADED]),
+        .estimated_tokens = rounded(sums->of[GV_PREFILL_SUM_ESTIMATED]),
+        .predicted_tokens = rounded(sums->of[GV_PREFILL_SUM_PREDICTED]),
+        .evicted_age_secs = rounded(evicted_age_s(sums)),
+        .cause = cause != GV_PREFILL_NEW ? gv_prefill_cause_name(cause) : nullptr,
+        .finding = finding_of(memory, sums, cause),
+        .advice = texts[cause].advice};
     for (enum gv_prefill_cause i = 0; i < GV_PREFILL_CAUSE_COUNT; i++) {
-        computed += llround(tokens_of(sums, i));
-        json_object_set_new(causes, gv_prefill_cause_name(i), rounded(tokens_of(sums, i)));
+        const struct gv_report_named_count tokens = {gv_prefill_cause_name(i),
+                                                     rounded(tokens_of(sums, i))};
+        described.computed_tokens += tokens.count;
+        GV_REPORT_APPEND(memory, &described.causes, &tokens);
     }
-    json_object_set_new(json, "requests", rounded(ceil(sums->of[GV_PREFILL_SUM_REQUESTS])));
-    json_object_set_new(json, "prompt_tokens", json_integer(cached + computed));
-    json_object_set_new(json, "cached_tokens", json_integer(cached));
-    json_object_set_new(json, "loaded_tokens", rounded(sums->of[GV_PREFILL_SUM_LOADED]));
-    json_object_set_new(json, "computed_tokens", json_integer(computed));
-    json_object_set_new(json, "estimated_tokens", rounded(sums->of[GV_PREFILL_SUM_ESTIMATED]));
-    json_object_set_new(json, "predicted_tokens", rounded(sums->of[GV_PREFILL_SUM_PREDICTED]));
-    json_object_set_new(json, "evicted_age_secs", rounded(evicted_age_s(sums)));
-    json_object_set_new(json, "causes", causes);
-    json_object_set_new(json, "cause",
-                        cause != GV_PREFILL_NEW ? json_string(gv_prefill_cause_name(cause))
-                                                : json_null());
-    json_object_set_new(json, "finding", finding_of(sums, cause));
-    json_object_set_new(json, "advice", json_string(texts[cause].advice));
+    described.prompt_tokens = described.cached_tokens + described.computed_tokens;
+    return described;
 }
 
-json_t *gv_prefill_model_json(const char *model, const struct gv_prefill_sums *sums)
+struct gv_report_prefill_model gv_prefill_describe_model(struct gv_report_memory *memory,
+                                                         const char *name,
+                                                         const struct gv_prefill_sums *sums)
 {
-    json_t *json = json_pack("{s:s}", "model", model);
-    json_t *hits = json_object();
+    struct gv_report_prefill_model model = {.model = gv_report_print(memory, "%s", name),
+                                            .sums = describe_sums(memory, sums, main_cause(sums))};
     for (uint32_t i = 0; i < GV_LARGER_CACHES; i++) {
         double cached = sums->of[GV_PREFILL_SUM_CACHED] + sums->of[GV_PREFILL_SUM_AVOIDABLE + i];
-        json_object_set_new(hits, gv_larger_caches[i].name,
-                            json_real(fmin(ratio(cached, prompt_of(sums)), 1)));
+        const struct gv_report_named_number hits = {gv_larger_caches[i].name,
+                                                    fmin(ratio(cached, prompt_of(sums)), 1)};
+        GV_REPORT_APPEND(memory, &model.hits_with_memory, &hits);
     }
-    set_sums(json, sums, main_cause(sums));
-    json_object_set_new(json, "hits_with_memory", hits);
-    return json;
+    return model;
 }
 
 /* A sender is called by its tenant, or else by its key or its program, and its address: "curl
@@ -207,12 +211,16 @@ json_t *gv_prefill_sender_name(const struct gv_prefill_sender *sender)
                         (const char *)address.data);
 }
 
-json_t *gv_prefill_sender_json(const struct gv_prefill_sender *sender,
-                               const struct gv_prefill_sums *sums,
-                               const struct gv_prefill_sums *model_sums)
+static const char *copy_name(struct gv_report_memory *memory, struct gv_slice name)
 {
-    static const char *const members[GV_PREFILL_NAME_COUNT] = {"model", "tenant", "key", "client",
-                                                               "address"};
+    return gv_report_print(memory, "%.*s", (int)name.len, (const char *)name.data);
+}
+
+struct gv_report_prefill_sender gv_prefill_describe_sender(struct gv_report_memory *memory,
+                                                           const struct gv_prefill_sender *sender,
+                                                           const struct gv_prefill_sums *sums,
+                                                           const struct gv_prefill_sums *model_sums)
+{
     double changed =
         total(&sums->of[GV_PREFILL_SUM_TOKENS + GV_PREFILL_CHANGED_SALT], GV_SECTION_COUNT);
     double waste_share = fmin(ratio(changed, gv_prefill_computed(model_sums)), 1);
@@ -220,14 +228,17 @@ json_t *gv_prefill_sender_json(const struct gv_prefill_sender *sender,
         waste_share >= GV_PREFILL_WASTE_SHARE &&
         changed >= GV_PREFILL_WASTE_SHARE * prompt_of(sums) &&
         total(&sums->of[GV_PREFILL_SUM_CHANGES], GV_SECTION_COUNT) >= GV_PREFILL_WASTE_REQUESTS;
-    json_t *json = json_pack("{s:o}", "name", gv_prefill_sender_name(sender));
-    for (uint32_t i = 0; i < GV_PREFILL_NAME_COUNT; i++) {
-        struct gv_slice name = sender->names[i];
-        json_object_set_new(json, members[i], json_stringn((const char *)name.data, name.len));
-    }
-    set_sums(json, sums,
-             is_wasteful ? largest_cause(sums, GV_PREFILL_CHANGED_MESSAGE) : main_cause(sums));
-    json_object_set_new(json, "waste_share", json_real(waste_share));
-    json_object_set_new(json, "is_wasteful", json_boolean(is_wasteful));
-    return json;
+    return (struct gv_report_prefill_sender){
+        .name =
+            gv_or_empty(json_string_value(gv_report_keep(memory, gv_prefill_sender_name(sender)))),
+        .tenant = copy_name(memory, sender->names[GV_PREFILL_TENANT]),
+        .key = copy_name(memory, sender->names[GV_PREFILL_KEY]),
+        .client = copy_name(memory, sender->names[GV_PREFILL_CLIENT]),
+        .address = copy_name(memory, sender->names[GV_PREFILL_ADDRESS]),
+        .model = copy_name(memory, sender->names[GV_PREFILL_MODEL]),
+        .sums = describe_sums(memory, sums,
+                              is_wasteful ? largest_cause(sums, GV_PREFILL_CHANGED_MESSAGE)
+                                          : main_cause(sums)),
+        .waste_share = waste_share,
+        .is_wasteful = is_wasteful};
 }

@@ -5,7 +5,7 @@
 #define GV_ADMIN_PREFILL_FINDINGS_H
 
 #include "grapevine/proxy/attribution/prefill_totals.h"
-#include <jansson.h>
+#include "grapevine/report/report.h"
 
 /* A cause is named if it has this share of the computed tokens. */
 #define GV_PREFILL_FINDING_SHARE 0.1
@@ -21,11 +21,14 @@ double gv_prefill_computed(const struct gv_prefill_sums *sums);
 /** What a sender is called in the views. A new reference, or NULL. */
 json_t *gv_prefill_sender_name(const struct gv_prefill_sender *sender);
 
-/** An item of "models" or "senders" in the overview. The names are printable, also the address. New
- * references, or NULL. */
-json_t *gv_prefill_model_json(const char *model, const struct gv_prefill_sums *sums);
-json_t *gv_prefill_sender_json(const struct gv_prefill_sender *sender,
-                               const struct gv_prefill_sums *sums,
-                               const struct gv_prefill_sums *model_sums);
+/** A model or a sender for the overview. The names are printable, also the address, and are copied.
+ */
+struct gv_report_prefill_model gv_prefill_describe_model(struct gv_report_memory *memory,
+                                                         const char *name,
+                                                         const struct gv_prefill_sums *sums);
+struct gv_report_prefill_sender
+gv_prefill_describe_sender(struct gv_report_memory *memory, const struct gv_prefill_sender *sender,
+                           const struct gv_prefill_sums *sums,
+                           const struct gv_prefill_sums *model_sums);
 
 #endif

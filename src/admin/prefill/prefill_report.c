@@ -227,67 +227,68 @@ static void decode(struct gv_map *table, json_t *json)
     }
 }
 
-static json_t *describe_sender(const struct tables *tables, const struct line *line)
+static struct gv_report_prefill_sender describe_sender(struct gv_report_memory *memory,
+                                                       const struct tables *tables,
+                                                       const struct line *line)
 {
     const struct gv_prefill_sender sender = sender_of(line);
     const struct line *model = gv_map_find(&tables->models, sender.names[GV_PREFILL_MODEL]);
-    return gv_prefill_sender_json(&sender, &line->sums, &(model != NULL ? model : line)->sums);
+    return gv_prefill_describe_sender(memory, &sender, &line->sums,
+                                      &(model != NULL ? model : line)->sums);
 }
 
-/* Nodes may have left out the same senders or different ones, so the count is a lower bound if the
- * list is cut. Releases up to 0.5.0 report no count, and a full list of theirs may be cut. */
-static void set_sender_count(json_t *json, const struct tables *tables, const json_t *reports)
+/* Nodes may have left out the same senders or different ones, so the count of senders is a lower
+ * bound if the list is cut. */
+static struct gv_report_prefill add_reports(struct tables *tables,
+                                            const struct gv_report_part_list *reports)
 {
-    json_int_t count = (json_int_t)tables->senders.count;
-    bool may_be_cut = false;
-    for (size_t i = 0; i < json_array_size(reports); i++) {
-        const json_t *report = json_array_get(reports, i);
-        const json_t *own = json_object_get(report, "sender_count");
-        count = json_integer_value(own) > count ? json_integer_value(own) : count;
-        may_be_cut = may_be_cut ||
-                     (own == NULL &&
-                      json_object_size(json_object_get(report, "senders")) >= tables->senders_max);
+    struct gv_report_prefill prefill = {};
+    GV_EACH (report, *reports) {
+        json_int_t own = json_integer_value(json_object_get(report->prefill, "sender_count"));
+        decode(&tables->models, json_object_get(report->prefill, "models"));
+        decode(&tables->senders, json_object_get(report->prefill, "senders"));
+        prefill.node_count += report->prefill != nullptr;
+        prefill.sender_count =
+            own > (json_int_t)prefill.sender_count ? (uint64_t)own : prefill.sender_count;
     }
-    json_object_set_new(json, "sender_count", json_integer(count));
-    json_object_set_new(json, "has_more_senders",
-                        json_boolean(may_be_cut || (size_t)count > tables->senders_max));
+    if (tables->senders.count > prefill.sender_count) {
+        prefill.sender_count = tables->senders.count;
+    }
+    prefill.has_more_senders = prefill.sender_count > tables->senders_max;
+    return prefill;
 }
 
-json_t *gv_prefill_describe(const json_t *reports, const struct gv_prefill_query *query)
+struct gv_report_prefill gv_prefill_describe(struct gv_report_memory *memory,
+                                             const struct gv_report_part_list *reports,
+                                             const struct gv_prefill_query *query)
 {
-    uint32_t window_s = query->window_s;
     struct tables tables;
-    init_tables(&tables, window_s);
-    for (size_t i = 0; i < json_array_size(reports); i++) {
-        decode(&tables.models, json_object_get(json_array_get(reports, i), "models"));
-        decode(&tables.senders, json_object_get(json_array_get(reports, i), "senders"));
-    }
-    json_t *models = json_array();
-    json_t *senders = json_array();
+    init_tables(&tables, query->window_s);
+    struct gv_report_prefill prefill = add_reports(&tables, reports);
+    prefill.window_secs = query->window_s > 0 ? query->window_s : gv_prefill_windows_s[0];
     const struct line **lines = worst_of(&tables.models, SIZE_MAX);
     for (size_t i = 0; lines != NULL && lines[i] != NULL; i++) {
-        json_array_append_new(models, gv_prefill_model_json(lines[i]->name, &lines[i]->sums));
+        struct gv_report_prefill_model model =
+            gv_prefill_describe_model(memory, lines[i]->name, &lines[i]->sums);
+        GV_REPORT_APPEND(memory, &prefill.models, &model);
     }
     gv_mem_free(GV_MEM_GENERAL, (void *)lines);
     mark_sought(&tables.senders, query->sender);
     lines = worst_of(&tables.senders, tables.senders_max);
     for (size_t i = 0; lines != NULL && lines[i] != NULL; i++) {
-        json_array_append_new(senders, describe_sender(&tables, lines[i]));
+        struct gv_report_prefill_sender sender = describe_sender(memory, &tables, lines[i]);
+        GV_REPORT_APPEND(memory, &prefill.senders, &sender);
     }
     gv_mem_free(GV_MEM_GENERAL, (void *)lines);
-    json_t *json = json_pack("{s:i, s:i, s:o, s:o}", "window_secs",
-                             (int)(window_s > 0 ? window_s : gv_prefill_windows_s[0]), "node_count",
-                             (int)json_array_size(reports), "models", models, "senders", senders);
-    set_sender_count(json, &tables, reports);
     deinit_tables(&tables);
-    return json;
+    return prefill;
 }
 
-json_t *gv_prefill_local(uint64_t now_ms)
+struct gv_report_prefill gv_prefill_local(struct gv_report_memory *memory, uint64_t now_ms)
 {
     const struct gv_prefill_query query = {.window_s = 0};
-    json_t *reports = json_pack("[o]", gv_prefill_report(&query, now_ms));
-    json_t *json = gv_prefill_describe(reports, &query);
-    json_decref(reports);
-    return json;
+    struct gv_report_part own = {.prefill =
+                                     gv_report_keep(memory, gv_prefill_report(&query, now_ms))};
+    return gv_prefill_describe(memory, &(struct gv_report_part_list){.items = &own, .count = 1},
+                               &query);
 }

@@ -9,8 +9,7 @@
 #ifndef GV_ADMIN_PREFILL_REPORT_H
 #define GV_ADMIN_PREFILL_REPORT_H
 
-#include <jansson.h>
-#include <stdint.h>
+#include "grapevine/report/report.h"
 
 /* Limit of monitoring: Senders that each node reports to `vinectl cache`, and that it lists.
  * Beyond: Those that `--filter` names are listed, then those with the most repeated prefill, and
@@ -39,10 +38,12 @@ bool gv_prefill_parse_window(const char *text, uint32_t *window_s);
 /** This node's report. A new reference, or NULL. */
 json_t *gv_prefill_report(const struct gv_prefill_query *query, uint64_t now_ms);
 
-/** The member "prefill" of an overview, from an array of reports. A new reference, or NULL. */
-json_t *gv_prefill_describe(const json_t *reports, const struct gv_prefill_query *query);
+/** The prefill of an overview, from the reports that have one. */
+struct gv_report_prefill gv_prefill_describe(struct gv_report_memory *memory,
+                                             const struct gv_report_part_list *reports,
+                                             const struct gv_prefill_query *query);
 
 /** The same from this node's report alone, over the shortest window. */
-json_t *gv_prefill_local(uint64_t now_ms);
+struct gv_report_prefill gv_prefill_local(struct gv_report_memory *memory, uint64_t now_ms);
 
 #endif

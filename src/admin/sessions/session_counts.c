@@ -49,23 +49,18 @@ static void add_entry(void *owner, const struct gv_turn_view *view)
     report->err = gv_buf_append(&report->entries, gv_slice_of(entry, sizeof entry));
 }
 
-json_t *gv_session_counts_report(struct gv_turn_log *log, struct gv_session_clock clock)
+const char *gv_session_counts_report(struct gv_report_memory *memory, struct gv_turn_log *log,
+                                     struct gv_session_clock clock)
 {
     struct report report = {.clock = clock};
-    json_t *json = NULL;
+    const char *text = nullptr;
     gv_buf_init(&report.entries, GV_MEM_GENERAL, (size_t)GV_RESPONSE_BYTES_MAX);
     if (log != NULL && gv_turn_log_each(log, 0, clock.now_ms, add_entry, &report) == GV_OK &&
         report.err == GV_OK) {
-        struct gv_slice text = gv_buf_slice(&report.entries);
-        json = json_stringn(text.len > 0 ? (const char *)text.data : "", text.len);
+        text = gv_arena_copy(&memory->arena, gv_buf_slice(&report.entries));
     }
     gv_buf_deinit(&report.entries);
-    return json;
-}
-
-static bool is_report(const json_t *report)
-{
-    return json_is_string(report) && json_string_length(report) % ENTRY_BYTES == 0;
+    return text;
 }
 
 static int compare_entries(const void *a, const void *b)
@@ -73,9 +68,9 @@ static int compare_entries(const void *a, const void *b)
     return memcmp(a, b, ENTRY_BYTES);
 }
 
-static json_t *count_entries(char *entries, size_t bytes)
+static struct gv_report_session_counts count_entries(char *entries, size_t bytes)
 {
-    json_int_t counts[GV_SESSION_ENDED] = {0};
+    uint64_t counts[GV_SESSION_ENDED] = {};
     qsort(entries, bytes / ENTRY_BYTES, ENTRY_BYTES, compare_entries);
     for (size_t end = ENTRY_BYTES; end <= bytes; end += ENTRY_BYTES) {
         const char *next = entries + end;
@@ -86,35 +81,35 @@ static json_t *count_entries(char *entries, size_t bytes)
             counts[state] += 1;
         }
     }
-    json_t *json = json_object();
-    for (enum gv_session_state state = 0; state < GV_SESSION_ENDED; state++) {
-        json_object_set_new(json, gv_session_state_name(state), json_integer(counts[state]));
-    }
-    return json;
+    return (struct gv_report_session_counts){.running = counts[GV_SESSION_RUNNING],
+                                             .queued = counts[GV_SESSION_QUEUED],
+                                             .provider = counts[GV_SESSION_PROVIDER],
+                                             .idle = counts[GV_SESSION_IDLE]};
 }
 
-json_t *gv_session_counts_describe(const json_t *reports)
+struct gv_report_session_counts
+gv_session_counts_describe(struct gv_report_memory *memory,
+                           const struct gv_report_part_list *reports)
 {
-    size_t room = 1;
-    for (size_t i = 0; i < json_array_size(reports); i++) {
-        room += json_string_length(json_array_get(reports, i));
+    size_t room = 0;
+    GV_EACH (report, *reports) {
+        room += strlen(gv_or_empty(report->sessions));
     }
-    char *entries = gv_mem_new(GV_MEM_GENERAL, room);
+    char *entries = gv_report_take(memory, room);
     if (entries == NULL) {
-        return NULL;
+        return (struct gv_report_session_counts){};
     }
     size_t bytes = 0;
-    json_int_t node_count = 0;
-    for (size_t i = 0; i < json_array_size(reports); i++) {
-        const json_t *report = json_array_get(reports, i);
-        if (is_report(report)) {
-            memcpy(entries + bytes, json_string_value(report), json_string_length(report));
-            bytes += json_string_length(report);
+    uint64_t node_count = 0;
+    GV_EACH (report, *reports) {
+        struct gv_slice own = gv_slice_text(gv_or_empty(report->sessions));
+        if (report->sessions != nullptr && own.len % ENTRY_BYTES == 0) {
+            memcpy(entries + bytes, own.data, own.len);
+            bytes += own.len;
             node_count += 1;
         }
     }
-    json_t *json = count_entries(entries, bytes);
-    json_object_set_new(json, "node_count", json_integer(node_count));
-    gv_mem_free(GV_MEM_GENERAL, entries);
-    return json;
+    struct gv_report_session_counts counts = count_entries(entries, bytes);
+    counts.node_count = node_count;
+    return counts;
 }

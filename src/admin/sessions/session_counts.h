@@ -9,8 +9,7 @@
 #define GV_ADMIN_SESSION_COUNTS_H
 
 #include "grapevine/proxy/telemetry/turn_log.h"
-
-#include <jansson.h>
+#include "grapevine/report/report.h"
 
 /* One moment on the loops' clock and on the wall clock. */
 struct gv_session_clock {
@@ -25,11 +24,12 @@ struct gv_session_clock gv_session_clock_now(void);
  */
 uint64_t gv_session_rank(const struct gv_turn_facts *turn, struct gv_session_clock clock);
 
-/** The member "sessions" of a report. A new reference; NULL without `log` or memory. */
-json_t *gv_session_counts_report(struct gv_turn_log *log, struct gv_session_clock clock);
+/** The sessions of this node's report; NULL without `log` or memory. */
+const char *gv_session_counts_report(struct gv_report_memory *memory, struct gv_turn_log *log,
+                                     struct gv_session_clock clock);
 
-/** The member "sessions" of the overview, from an array of those of the reports, which may be
- * anything. A new reference, or NULL. */
-json_t *gv_session_counts_describe(const json_t *reports);
+struct gv_report_session_counts
+gv_session_counts_describe(struct gv_report_memory *memory,
+                           const struct gv_report_part_list *reports);
 
 #endif

@@ -22,7 +22,7 @@
 struct survey {
     const struct gv_proxy_shared *shared;
     const struct gv_registry_view *view;
-    const json_t *window;
+    const json_t *workers; /* their counts in the window */
     const json_t *causes;
     json_t *ignored_at_s; /* by URL */
     bool has_reuse;
@@ -52,8 +52,7 @@ static bool hides_load(const struct gv_proxy_shared *shared, const struct gv_wor
 /* -1: it has had too few requests. */
 static double rejected_share(const struct survey *survey, const struct gv_worker *worker)
 {
-    double requests = gv_tally_get(
-        json_object_get(json_object_get(survey->window, "workers"), worker->url), "requests");
+    double requests = gv_tally_get(json_object_get(survey->workers, worker->url), "requests");
     return requests >= ANSWERS_MIN
                ? gv_findings_count_failures(survey->causes, GV_FAULT_CLIENT, worker->url) / requests
                : -1;
@@ -82,10 +81,7 @@ static bool rejects_alone(const struct survey *survey, const struct gv_worker *w
 
 static bool has_slow_first_tokens(const struct gv_figures *counts)
 {
-    json_t *traffic = gv_figures_describe(counts);
-    bool is_slow = gv_tally_get(traffic, "first_token_p50_ms") >= SLOW_FIRST_MS;
-    json_decref(traffic);
-    return is_slow;
+    return gv_figures_first_token_ms(counts, 0.5).value >= SLOW_FIRST_MS;
 }
 
 /* The estimator takes a minute to conclude this, since it first tries smaller sizes. */
@@ -101,8 +97,7 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
 {
     struct gv_load_table *load = survey->shared->load;
     struct gv_load_belief belief = gv_load_belief(load, worker->index);
-    const json_t *encoded =
-        json_object_get(json_object_get(survey->window, "workers"), worker->url);
+    const json_t *encoded = json_object_get(survey->workers, worker->url);
     bool computes_prompts = worker->pool != GV_POOL_DECODE;
     bool is_off = gv_load_is_cache_off(load, worker->index);
     /* The policy sends such workers few requests, so these need no recent ones. */
@@ -181,16 +176,17 @@ static void observe(json_t *found, enum gv_finding_id id, const struct survey *s
 }
 
 void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts,
-                            const struct gv_registry_view *view, const json_t *window)
+                            const struct gv_registry_view *view,
+                            const struct gv_report_part *report)
 {
-    const json_t *counts = json_object_get(window, "counts");
+    struct gv_figures counts = gv_figures_decode(report->counts);
     struct survey survey = {.shared = parts->shared,
                             .view = view,
-                            .window = window,
-                            .causes = json_object_get(window, "causes"),
+                            .workers = report->workers,
+                            .causes = report->causes,
                             .ignored_at_s = json_object(),
-                            .has_reuse = gv_tally_get(counts, "matched_blocks") >
-                                         REUSE_SHARE * gv_tally_get(counts, "blocks")};
+                            .has_reuse = counts.of[GV_FIGURE_MATCHED_BLOCKS] >
+                                         REUSE_SHARE * counts.of[GV_FIGURE_BLOCKS]};
     json_t *found = json_object(); /* {TITLE: {FLAG: [OBSERVATION]}} */
     gv_metric_each("gv_stream_token_ids_ignored_timestamp_seconds", read_ignored,
                    survey.ignored_at_s);

@@ -14,29 +14,22 @@ json_t *gv_findings_sentence(const char *clause, const char *more)
                         more);
 }
 
-static json_t *copy_text(const json_t *json, const char *name)
+void gv_findings_merge(json_t *findings, const struct gv_report_named_finding_list *reported)
 {
-    json_t *text = json_object_get(json, name);
-    return json_is_string(text) ? json_incref(text) : NULL;
-}
-
-void gv_findings_merge(json_t *findings, json_t *reported)
-{
-    const char *subject;
-    json_t *json;
-    json_object_foreach(reported, subject, json)
-    {
-        if (json_object_get(findings, subject) == NULL &&
+    GV_EACH (named, *reported) {
+        const struct gv_report_finding *finding = &named->finding;
+        if (finding->title[0] != '\0' && json_object_get(findings, named->subject) == NULL &&
             json_object_size(findings) < GV_TALLY_MEMBERS_MAX) {
-            gv_findings_add(findings, (struct gv_finding){.severity = gv_severity_of(json),
-                                                          .subject = json_string(subject),
-                                                          .title = copy_text(json, "title"),
-                                                          .evidence = copy_text(json, "evidence"),
-                                                          .culprit = copy_text(json, "culprit"),
-                                                          .remedy = copy_text(json, "remedy")});
+            gv_findings_add(findings,
+                            (struct gv_finding){.severity = gv_severity_of(finding),
+                                                .subject = json_string(named->subject),
+                                                .title = json_string(finding->title),
+                                                .evidence = json_string(finding->evidence),
+                                                .culprit = json_string(finding->culprit),
+                                                .remedy = json_string(finding->remedy)});
             /* A newer node may know more kinds. */
-            json_object_set_new(json_object_get(findings, subject), "kind",
-                                json_string(gv_json_text(json, "kind")));
+            json_object_set_new(json_object_get(findings, named->subject),
+                                GV_REPORT_NAME(finding, kind), json_string(finding->kind));
         }
     }
 }

@@ -27,8 +27,8 @@ struct gv_wait_row;
 /** A sentence made of `clause`, followed by the sentences `more`. A new reference. */
 json_t *gv_findings_sentence(const char *clause, const char *more);
 
-/** Add those of a node's `reported` findings whose subjects are new. They may have any shape. */
-void gv_findings_merge(json_t *findings, json_t *reported);
+/** Add those of a node's `reported` findings whose subjects are new. */
+void gv_findings_merge(json_t *findings, const struct gv_report_named_finding_list *reported);
 
 /* ---- failures.c ---- */
 
@@ -36,8 +36,8 @@ void gv_findings_merge(json_t *findings, json_t *reported);
  * "senders", "models"}}}. */
 void gv_findings_take_failures(json_t *causes);
 
-/** Add that tally of a node's report to `sum`, in which each cause also has its "nodes". */
-void gv_findings_add_failures(json_t *sum, const json_t *report);
+/** Add the tally `causes` of a node to `sum`, in which each cause also has its "nodes". */
+void gv_findings_add_failures(json_t *sum, json_t *causes, const char *node);
 
 /** The failures of this fault that clients got from the worker. */
 double gv_findings_count_failures(const json_t *causes, enum gv_fault fault, const char *url);
@@ -52,25 +52,27 @@ bool gv_findings_of_failures(json_t *findings, json_t *causes, double request_co
 /** Add a row of the census to the tally {MODEL: {PLACE: {"count", "longest_ms", "senders"}}}. */
 void gv_findings_count_waits(json_t *waits, const struct gv_wait_row *row);
 
-/** Set "unanswered" and "longest_wait_ms" of `traffic`, for one model or, with NULL, for all. */
-void gv_findings_describe_waits(json_t *waits, const char *model, json_t *traffic);
+/** Set `unanswered` and `longest_wait_ms` of `traffic`, for one model or, with NULL, for all. */
+void gv_findings_describe_waits(json_t *waits, const char *model,
+                                struct gv_report_traffic *traffic);
 
 /** Saturated models, and long waits that no saturation explains. */
-void gv_findings_of_waits(json_t *findings, const json_t *overview, json_t *waits);
+void gv_findings_of_waits(json_t *findings, const struct gv_report_overview *overview,
+                          json_t *waits);
 
 /* ---- missed_targets.c ---- */
 
-/** Models that miss the operator's TTFT target. `attainment` is from gv_targets_describe(). */
-void gv_findings_of_targets(json_t *findings, const json_t *attainment);
+/** Models that miss the operator's TTFT target. */
+void gv_findings_of_targets(json_t *findings, const struct gv_report_attainment_list *attainment);
 
 /* ---- waste.c ---- */
 
-/** Senders that waste prefill, and engines that miss their caches. `prefill` may be NULL. */
-void gv_findings_of_prefill(json_t *findings, const json_t *prefill);
+/** Senders that waste prefill, and engines that miss their caches. */
+void gv_findings_of_prefill(json_t *findings, const struct gv_report_prefill *prefill);
 
 /** `prefill` is that of one among `node_count` nodes, which sees only a part of each sender's
  * requests. Mark the senders as wasteful that would be so if all nodes saw the same. */
-void gv_findings_extrapolate_prefill(json_t *prefill, uint32_t node_count);
+void gv_findings_extrapolate_prefill(struct gv_report_prefill *prefill, uint32_t node_count);
 
 /* ---- engines.c ---- */
 
@@ -79,9 +81,10 @@ void gv_findings_extrapolate_prefill(json_t *prefill, uint32_t node_count);
 json_t *gv_findings_observe_engine(enum gv_finding_id id, const struct gv_engine_flag *flag,
                                    const char *subject, const char *detail);
 
-/** What this node has seen its engines lack. `window` is gv_window_json(). */
+/** What this node has seen its engines lack. `report` has the fields of its window. */
 void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts,
-                            const struct gv_registry_view *view, const json_t *window);
+                            const struct gv_registry_view *view,
+                            const struct gv_report_part *report);
 
 /* ---- pairs.c ---- */
 

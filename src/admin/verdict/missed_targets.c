@@ -1,132 +1,131 @@
 /* missed_targets.c - the finding that requests miss the operator's TTFT target; see findings.h. */
 #include "admin/verdict/findings.h"
 
+#include <inttypes.h>
 #include <math.h>
 #include <string.h>
 
-#define MISSED_SHARE                                                                               \
-    0.01 /* a target is for the 99th percentile, as in GrapevineTtftTargetMissed                   \
-          */
+/* A target is for the 99th percentile, as in GrapevineTtftTargetMissed. */
+#define MISSED_SHARE 0.01
 
-static bool is_missing(const json_t *figures)
+static bool is_missing(const struct gv_report_attained *figures)
 {
-    double missed = gv_tally_get(figures, "missed");
-    return missed >= GV_FINDINGS_REQUESTS_MIN &&
-           missed > MISSED_SHARE * gv_tally_get(figures, "requests");
+    return figures->missed >= GV_FINDINGS_REQUESTS_MIN &&
+           (double)figures->missed > MISSED_SHARE * (double)figures->requests;
 }
 
-/* The figures that the finding is about, or NULL. The misses of a small tenant can vanish in the
+/* The tenant that the finding is about, or NULL. The misses of a small tenant can vanish in the
  * total, and its own figures are also clearer if the tenants' targets differ. */
-static const json_t *find_missing(const json_t *model)
+static const struct gv_report_tenant_attainment *
+find_missing_tenant(const struct gv_report_attainment *model)
 {
-    const json_t *tenants = json_object_get(model, "tenants");
-    bool has_one_target = json_object_get(model, "target_ms") != NULL;
-    for (size_t i = 0; i < json_array_size(tenants) && !(has_one_target && is_missing(model));
-         i++) {
-        if (is_missing(json_array_get(tenants, i))) {
-            return json_array_get(tenants, i);
+    if (model->figures.target_ms.is_known && is_missing(&model->figures)) {
+        return nullptr;
+    }
+    GV_EACH (tenant, model->tenants) {
+        if (is_missing(&tenant->figures)) {
+            return tenant;
         }
     }
-    return is_missing(model) ? model : NULL;
+    return nullptr;
 }
 
 /* A measured or estimated time in seconds, with no more digits than are useful. */
-static double seconds_of(const json_t *json, const char *name)
+static double seconds_of(uint64_t ms)
 {
-    double ms = gv_tally_get(json, name);
-    return ms < 1000 ? ms / 1000 : ceil(ms / 100) / 10;
+    return ms < 1000 ? (double)ms / 1000 : ceil((double)ms / 100) / 10;
 }
 
 /* A node's own limits refuse a request before its model is read. */
-static const char *name_of(const json_t *model)
+static const char *name_of(const struct gv_report_attainment *model)
 {
-    return gv_json_is(model, "model", GV_MODEL_UNKNOWN) ? "The cluster"
-                                                        : gv_json_text(model, "model");
+    return strcmp(model->model, GV_MODEL_UNKNOWN) == 0 ? "The cluster" : model->model;
 }
 
-static json_t *title_of(const json_t *model, const json_t *figures)
+static json_t *title_of(const struct gv_report_attainment *model,
+                        const struct gv_report_attained *figures, const char *tenant)
 {
     char target[32] = "";
-    if (gv_tally_get(figures, "target_ms") > 0) {
+    if (figures->target_ms.is_known) {
         (void)snprintf(target, sizeof target, " of %.7g s",
-                       gv_tally_get(figures, "target_ms") / 1000);
+                       (double)figures->target_ms.value / 1000);
     }
     return json_sprintf("%s misses the TTFT target%s in %.1f%% of the requests%s%s", name_of(model),
-                        target, 100 * (1 - gv_tally_get(figures, "share")),
-                        figures != model ? " of tenant " : "", gv_json_text(figures, "tenant"));
+                        target, 100 * (1 - figures->share), tenant[0] != '\0' ? " of tenant " : "",
+                        tenant);
 }
 
-static json_t *evidence_of(const json_t *figures)
+static struct gv_report_late_requests late_of(const struct gv_report_attained *figures)
 {
-    const json_t *late = json_object_get(figures, "late");
-    double failed = gv_tally_get(figures, "missed") - gv_tally_get(late, "requests");
+    return figures->late != nullptr ? *figures->late : (struct gv_report_late_requests){};
+}
+
+static json_t *evidence_of(const struct gv_report_attained *figures)
+{
+    struct gv_report_late_requests late = late_of(figures);
     char times[192] = "";
     char failures[64] = "";
-    if (late != NULL) {
+    if (late.requests > 0) {
         (void)snprintf(times, sizeof times,
                        " The late ones waited %g s on average, %g s of it in the nodes' queues, "
                        "and up to %g s.",
-                       seconds_of(late, "mean_ms"), seconds_of(late, "mean_queue_ms"),
-                       seconds_of(late, "longest_ms"));
+                       seconds_of(late.mean_ms), seconds_of(late.mean_queue_ms),
+                       seconds_of(late.longest_ms));
     }
-    if (failed > 0) {
-        (void)snprintf(failures, sizeof failures, " %.0f failed before the deadline.", failed);
+    if (figures->missed > late.requests) {
+        (void)snprintf(failures, sizeof failures, " %" PRIu64 " failed before the deadline.",
+                       figures->missed - late.requests);
     }
-    return json_sprintf("%.0f of %.0f requests missed it.%s%s", gv_tally_get(figures, "missed"),
-                        gv_tally_get(figures, "requests"), failures, times);
+    return json_sprintf("%" PRIu64 " of %" PRIu64 " requests missed it.%s%s", figures->missed,
+                        figures->requests, failures, times);
 }
 
-static json_t *who_is_affected(const json_t *model)
+static json_t *who_is_affected(const struct gv_report_attainment *model)
 {
-    const json_t *tenants = json_object_get(model, "tenants");
     json_t *misses = json_object();
-    for (size_t i = 0; i < json_array_size(tenants); i++) {
-        const json_t *tenant = json_array_get(tenants, i);
-        if (gv_tally_get(tenant, "missed") > 0) {
-            json_object_set(misses, gv_json_text(tenant, "tenant"),
-                            json_object_get(tenant, "missed"));
+    GV_EACH (tenant, model->tenants) {
+        if (tenant->figures.missed > 0) {
+            json_object_set_new(misses, tenant->tenant, json_real((double)tenant->figures.missed));
         }
     }
-    struct gv_tally_text names = gv_tally_leaders(misses, gv_tally_get(model, "missed"));
+    struct gv_tally_text names = gv_tally_leaders(misses, (double)model->figures.missed);
     json_decref(misses);
     return names.text[0] != '\0' ? json_sprintf("The misses affect %s.", names.text) : NULL;
 }
 
-static json_t *remedy_by_estimate(const json_t *estimate)
+static json_t *remedy_by_estimate(const struct gv_report_ttft_estimate *estimate)
 {
-    double ready = gv_tally_get(estimate, "ready_engines");
-    double needed = gv_tally_get(estimate, "target_engines");
-    double target_s = gv_tally_get(estimate, "target_ms") / 1000;
-    bool is_regular = gv_json_is(estimate, "pool", "regular");
+    double target_s = (double)estimate->target_ms / 1000;
+    bool is_regular = strcmp(estimate->pool, "regular") == 0;
     char attainable[128];
     (void)snprintf(attainable, sizeof attainable,
-                   "About %g s is attainable with %.0f %s%sengine%s.",
-                   seconds_of(estimate, "attainable_ms"), ready,
-                   is_regular ? "" : gv_json_text(estimate, "pool"), is_regular ? "" : " ",
-                   ready == 1 ? "" : "s");
-    return needed > 0
-               ? json_sprintf(
-                     "%s %.0f engines would meet %.7g s: add engines, or raise the target.",
-                     attainable, needed, target_s)
+                   "About %g s is attainable with %" PRIu64 " %s%sengine%s.",
+                   seconds_of(estimate->attainable_ms), estimate->ready_engines,
+                   is_regular ? "" : estimate->pool, is_regular ? "" : " ",
+                   estimate->ready_engines == 1 ? "" : "s");
+    return estimate->target_engines > 0
+               ? json_sprintf("%s %" PRIu64
+                              " engines would meet %.7g s: add engines, or raise the target.",
+                              attainable, estimate->target_engines, target_s)
                : json_sprintf(
                      "%s No number of engines would meet %.7g s, since a prefill takes longer: "
                      "raise the target.",
                      attainable, target_s);
 }
 
-static json_t *remedy_of(const json_t *model, const json_t *figures)
+static json_t *remedy_of(const struct gv_report_ttft_estimate *estimate,
+                         const struct gv_report_attained *figures)
 {
-    const json_t *estimate = json_object_get(model, "estimate");
-    const json_t *late = json_object_get(figures, "late");
-    if (gv_tally_get(estimate, "attainable_ms") > gv_tally_get(estimate, "target_ms")) {
+    struct gv_report_late_requests late = late_of(figures);
+    if (estimate != nullptr && estimate->attainable_ms > estimate->target_ms) {
         return remedy_by_estimate(estimate);
     }
-    if (2 * gv_tally_get(late, "requests") < gv_tally_get(figures, "missed")) {
+    if (2 * late.requests < figures->missed) {
         return json_string(
             "Most misses are errors, which `vinectl top` lists. A queue timeout below "
             "the target also causes them.");
     }
-    if (2 * gv_tally_get(late, "by_queueing") > gv_tally_get(late, "requests")) {
+    if (2 * late.by_queueing > late.requests) {
         return json_string(
             "Queueing in the nodes made them late: in a burst, behind other classes or "
             "tenants, or at --max-concurrent-requests. If it lasts, add engines.");
@@ -137,22 +136,23 @@ static json_t *remedy_of(const json_t *model, const json_t *figures)
         "raise the target.");
 }
 
-void gv_findings_of_targets(json_t *findings, const json_t *attainment)
+void gv_findings_of_targets(json_t *findings, const struct gv_report_attainment_list *attainment)
 {
-    for (size_t i = 0; i < json_array_size(attainment); i++) {
-        const json_t *model = json_array_get(attainment, i);
-        const json_t *figures =
-            gv_json_is(model, "source", "operator") ? find_missing(model) : NULL;
-        if (figures != NULL) {
-            gv_findings_add(findings,
-                            (struct gv_finding){.severity = GV_SEVERITY_WARNING,
-                                                .id = GV_FINDING_TTFT_TARGET,
-                                                .subject = json_sprintf("%s misses the TTFT target",
-                                                                        name_of(model)),
-                                                .title = title_of(model, figures),
-                                                .evidence = evidence_of(figures),
-                                                .culprit = who_is_affected(model),
-                                                .remedy = remedy_of(model, figures)});
+    GV_EACH (model, *attainment) {
+        const struct gv_report_tenant_attainment *tenant = find_missing_tenant(model);
+        const struct gv_report_attained *figures =
+            tenant != nullptr ? &tenant->figures : &model->figures;
+        if (strcmp(model->source, "operator") == 0 && is_missing(figures)) {
+            gv_findings_add(
+                findings,
+                (struct gv_finding){
+                    .severity = GV_SEVERITY_WARNING,
+                    .id = GV_FINDING_TTFT_TARGET,
+                    .subject = json_sprintf("%s misses the TTFT target", name_of(model)),
+                    .title = title_of(model, figures, tenant != nullptr ? tenant->tenant : ""),
+                    .evidence = evidence_of(figures),
+                    .culprit = who_is_affected(model),
+                    .remedy = remedy_of(model->estimate, figures)});
         }
     }
 }

@@ -6,10 +6,11 @@
 
 #include <string.h>
 
-static void judge_state(json_t *findings, const json_t *provider, const json_t *model)
+static void judge_state(json_t *findings, const struct gv_report_provider *provider,
+                        const struct gv_report_provider_model *model)
 {
-    const char *name = gv_json_text(model, "name");
-    const char *state = gv_json_text(model, "state");
+    const char *name = model->name;
+    const char *state = model->state;
     if (strcmp(state, "ready") == 0 || strcmp(state, "rejecting") == 0) {
         return;
     }
@@ -23,45 +24,42 @@ static void judge_state(json_t *findings, const json_t *provider, const json_t *
             .subject = json_incref(title),
             .title = title,
             .evidence = json_sprintf("Its state is `%s`, so nothing overflows to it.", state),
-            .culprit = json_sprintf("Provider %s.", gv_json_text(provider, "name")),
-            .remedy = gv_findings_sentence(gv_json_text(model, "advice"), "")});
+            .culprit = json_sprintf("Provider %s.", provider->name),
+            .remedy = gv_findings_sentence(model->advice, "")});
 }
 
 /* A few rejections may be the mistakes of single clients. */
-static void judge_rejections(json_t *findings, const json_t *provider, const json_t *model)
+static void judge_rejections(json_t *findings, const struct gv_report_provider *provider,
+                             const struct gv_report_provider_model *model)
 {
-    const json_t *rejections = json_object_get(model, "rejections");
-    if (!json_is_object(rejections)) {
+    const struct gv_report_rejections *rejections = model->rejections;
+    if (rejections == nullptr) {
         return;
     }
     const struct gv_wording *wording = &gv_catalogue[GV_FINDING_PROVIDER_REJECTS];
-    bool is_most = strcmp(gv_json_text(model, "state"), "rejecting") == 0;
-    json_t *title =
-        json_sprintf("The provider's model %s rejects requests", gv_json_text(model, "name"));
-    gv_findings_add(
-        findings,
-        (struct gv_finding){.severity = is_most ? GV_SEVERITY_WARNING : GV_SEVERITY_NOTICE,
-                            .id = GV_FINDING_PROVIDER_REJECTS,
-                            .subject = json_incref(title),
-                            .title = title,
-                            .evidence = gv_findings_sentence(gv_json_text(rejections, "summary"),
-                                                             wording->consequence),
-                            .culprit = json_sprintf("Provider %s.", gv_json_text(provider, "name")),
-                            .remedy = json_string(wording->remedy)});
+    bool is_most = strcmp(model->state, "rejecting") == 0;
+    json_t *title = json_sprintf("The provider's model %s rejects requests", model->name);
+    gv_findings_add(findings,
+                    (struct gv_finding){
+                        .severity = is_most ? GV_SEVERITY_WARNING : GV_SEVERITY_NOTICE,
+                        .id = GV_FINDING_PROVIDER_REJECTS,
+                        .subject = json_incref(title),
+                        .title = title,
+                        .evidence = gv_findings_sentence(rejections->summary, wording->consequence),
+                        .culprit = json_sprintf("Provider %s.", provider->name),
+                        .remedy = json_string(wording->remedy)});
 }
 
 void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *shared)
 {
-    json_t *state = gv_providers_state(shared);
-    size_t at;
-    json_t *provider;
-    json_array_foreach(json_object_get(state, "providers"), at, provider)
-    {
-        const json_t *models = json_object_get(provider, "models");
-        for (size_t i = 0; i < json_array_size(models); i++) {
-            judge_state(findings, provider, json_array_get(models, i));
-            judge_rejections(findings, provider, json_array_get(models, i));
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    struct gv_report_provider_list providers = gv_providers_state(&memory, shared);
+    GV_EACH (provider, providers) {
+        GV_EACH (model, provider->models) {
+            judge_state(findings, provider, model);
+            judge_rejections(findings, provider, model);
         }
     }
-    json_decref(state);
+    gv_report_memory_deinit(&memory);
 }

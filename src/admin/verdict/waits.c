@@ -49,12 +49,12 @@ static json_t *sum_of(json_t *waits, const char *wanted)
     return sum;
 }
 
-void gv_findings_describe_waits(json_t *waits, const char *model, json_t *traffic)
+void gv_findings_describe_waits(json_t *waits, const char *model, struct gv_report_traffic *traffic)
 {
     json_t *sum = sum_of(waits, model);
     if (gv_tally_get(sum, "count") > 0 && gv_tally_get(sum, "longest_ms") > 0) {
-        json_object_set(traffic, "unanswered", json_object_get(sum, "count"));
-        json_object_set(traffic, "longest_wait_ms", json_object_get(sum, "longest_ms"));
+        traffic->unanswered = gv_known_count((uint64_t)gv_tally_get(sum, "count"));
+        traffic->longest_wait_ms = gv_known_count((uint64_t)gv_tally_get(sum, "longest_ms"));
     }
     json_decref(sum);
 }
@@ -69,14 +69,11 @@ static json_t *who_waits(json_t *tally)
 }
 
 /* The name of the sender that wastes most of the model's prefill, or NULL. */
-static const char *find_waster(const json_t *overview, const char *model)
+static const char *find_waster(const struct gv_report_overview *overview, const char *model)
 {
-    const json_t *senders = json_object_get(json_object_get(overview, "prefill"), "senders");
-    for (size_t i = 0; i < json_array_size(senders); i++) {
-        const json_t *sender = json_array_get(senders, i);
-        if (json_is_true(json_object_get(sender, "is_wasteful")) &&
-            strcmp(gv_json_text(sender, "model"), model) == 0) {
-            return gv_json_text(sender, "name");
+    GV_EACH (sender, overview->prefill.senders) {
+        if (sender->is_wasteful && strcmp(sender->model, model) == 0) {
+            return sender->name;
         }
     }
     return NULL;
@@ -84,25 +81,25 @@ static const char *find_waster(const json_t *overview, const char *model)
 
 /* The tenant with most of the waiting requests, as "tenant NAME", if there are others; else NULL.
  */
-static const char *find_crowding_tenant(const json_t *overview, json_t *waiting)
+static const char *find_crowding_tenant(const struct gv_report_overview *overview, json_t *waiting)
 {
     const char *name;
     json_t *count;
     json_object_foreach(json_object_get(waiting, "senders"), name, count)
     {
         if (2 * json_number_value(count) > gv_tally_get(waiting, "count") &&
-            strncmp(name, "tenant ", 7) == 0 &&
-            json_array_size(json_object_get(overview, "tenants")) > 1) {
+            strncmp(name, "tenant ", 7) == 0 && overview->tenants.count > 1) {
             return name;
         }
     }
     return NULL;
 }
 
-static json_t *remedy_of(const json_t *overview, const json_t *group, json_t *waiting)
+static json_t *remedy_of(const struct gv_report_overview *overview,
+                         const struct gv_report_group *group, json_t *waiting)
 {
-    const char *remedy = gv_json_text(json_object_get(group, "saturation"), "remedy");
-    const char *waster = find_waster(overview, gv_json_text(group, "model"));
+    const char *remedy = group->saturation->remedy;
+    const char *waster = find_waster(overview, group->model);
     const char *tenant = find_crowding_tenant(overview, waiting);
     if (waster != NULL) {
         return json_sprintf("First stop the prefill that %s wastes. If that is not enough: %s",
@@ -114,13 +111,13 @@ static json_t *remedy_of(const json_t *overview, const json_t *group, json_t *wa
                : json_string(remedy);
 }
 
-static void add_saturation(json_t *findings, const json_t *overview, const json_t *group,
-                           json_t *waits)
+static void add_saturation(json_t *findings, const struct gv_report_overview *overview,
+                           const struct gv_report_group *group, json_t *waits)
 {
-    const json_t *saturation = json_object_get(group, "saturation");
-    const char *model = gv_json_text(group, "model");
-    const char *key = gv_json_text(saturation, "key");
-    const char *worker = gv_json_text(saturation, "worker");
+    const struct gv_report_saturation *saturation = group->saturation;
+    const char *model = group->model;
+    const char *key = saturation->key;
+    const char *worker = gv_or_empty(saturation->worker);
     json_t *sum = sum_of(waits, model);
     char longest[64] = "";
     if (gv_tally_get(sum, "longest_ms") > 0) {
@@ -136,12 +133,11 @@ static void add_saturation(json_t *findings, const json_t *overview, const json_
             .title =
                 json_sprintf("%s is saturated: %s",
                              strncmp(key, "regular::", 9) == 0 && model[0] != '\0' ? model : key,
-                             gv_json_text(saturation, "summary")),
-            .evidence = json_sprintf("%s%s", gv_json_text(saturation, "evidence"), longest),
+                             saturation->summary),
+            .evidence = json_sprintf("%s%s", saturation->evidence, longest),
             .culprit = worker[0] != '\0' ? json_sprintf("Worker %s.", worker) : who_waits(sum),
-            .remedy = remedy_of(overview, group, sum)});
-    json_object_set(json_object_get(findings, key), "since_ms",
-                    json_object_get(saturation, "since_ms"));
+            .remedy = remedy_of(overview, group, sum),
+            .since_ms = gv_known_count(saturation->since_ms)});
     json_decref(sum);
 }
 
@@ -168,15 +164,14 @@ static void add_long_waits(json_t *findings, const char *model, json_t *by_place
     }
 }
 
-void gv_findings_of_waits(json_t *findings, const json_t *overview, json_t *waits)
+void gv_findings_of_waits(json_t *findings, const struct gv_report_overview *overview,
+                          json_t *waits)
 {
-    const json_t *groups = json_object_get(overview, "groups");
     json_t *unexplained = json_copy(waits);
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        const json_t *group = json_array_get(groups, i);
-        if (json_object_get(group, "saturation") != NULL) {
+    GV_EACH (group, overview->groups) {
+        if (group->saturation != nullptr) {
             add_saturation(findings, overview, group, waits);
-            json_object_del(unexplained, gv_json_text(group, "model"));
+            json_object_del(unexplained, group->model);
         }
     }
     const char *model;

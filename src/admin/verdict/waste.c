@@ -12,22 +12,23 @@
 /* Of a small sender's prompt tokens. One compaction among a few turns stays below it. */
 #define CROWD_SHARE 0.5
 
-static json_t *evidence_of(const json_t *row)
+static json_t *evidence_of(const struct gv_report_prefill_sums *sums)
 {
     char cached[64];
-    double prompt = gv_tally_get(row, "prompt_tokens");
+    double prompt = (double)sums->prompt_tokens;
     (void)snprintf(cached, sizeof cached, "%.0f%% of its prompt tokens are cached.",
-                   prompt > 0 ? 100 * gv_tally_get(row, "cached_tokens") / prompt : 0);
-    return gv_findings_sentence(gv_json_text(row, "finding"), cached);
+                   prompt > 0 ? 100 * (double)sums->cached_tokens / prompt : 0);
+    return gv_findings_sentence(sums->finding, cached);
 }
 
 /* "Sent by tenant a, client b, address c." */
-static json_t *culprit_of(const json_t *sender)
+static json_t *culprit_of(const struct gv_report_prefill_sender *sender)
 {
     static const char *const traits[] = {"tenant", "key", "client", "address"};
+    const char *const values[] = {sender->tenant, sender->key, sender->client, sender->address};
     json_t *text = NULL;
     for (size_t i = 0; i < sizeof traits / sizeof traits[0]; i++) {
-        const char *value = gv_json_text(sender, traits[i]);
+        const char *value = values[i];
         if (value[0] != '\0') {
             json_t *longer = text == NULL
                                  ? json_sprintf("Sent by %s %s.", traits[i], value)
@@ -40,34 +41,30 @@ static json_t *culprit_of(const json_t *sender)
     return text;
 }
 
-static void judge_sender(json_t *findings, const json_t *sender)
+static void judge_sender(json_t *findings, const struct gv_report_prefill_sender *sender)
 {
-    const char *name = gv_json_text(sender, "name");
-    const char *model = gv_json_text(sender, "model");
-    if (!json_is_true(json_object_get(sender, "is_wasteful"))) {
+    const char *name = sender->name;
+    const char *model = sender->model;
+    if (!sender->is_wasteful) {
         return;
     }
-    gv_findings_add(
-        findings,
-        (struct gv_finding){.severity = GV_SEVERITY_WARNING,
-                            .id = GV_FINDING_WASTE,
-                            .subject = json_sprintf("%s wastes prefill of %s", name, model),
-                            .title = json_sprintf("%s wastes %.0f%% of the prefill of %s", name,
-                                                  100 * gv_tally_get(sender, "waste_share"), model),
-                            .evidence = evidence_of(sender),
-                            .culprit = culprit_of(sender),
-                            .remedy = gv_findings_sentence(gv_json_text(sender, "advice"),
-                                                           "`vinectl cache` lists all senders.")});
+    gv_findings_add(findings, (struct gv_finding){
+                                  .severity = GV_SEVERITY_WARNING,
+                                  .id = GV_FINDING_WASTE,
+                                  .subject = json_sprintf("%s wastes prefill of %s", name, model),
+                                  .title = json_sprintf("%s wastes %.0f%% of the prefill of %s",
+                                                        name, 100 * sender->waste_share, model),
+                                  .evidence = evidence_of(&sender->sums),
+                                  .culprit = culprit_of(sender),
+                                  .remedy = gv_findings_sentence(
+                                      sender->sums.advice, "`vinectl cache` lists all senders.")});
 }
 
-static double changed_tokens(const json_t *row)
+static double changed_tokens(const struct gv_report_prefill_sums *sums)
 {
     double sum = 0;
-    const char *cause;
-    json_t *tokens;
-    json_object_foreach(json_object_get(row, "causes"), cause, tokens)
-    {
-        sum += strncmp(cause, "changed_", 8) == 0 ? json_number_value(tokens) : 0;
+    GV_EACH (cause, sums->causes) {
+        sum += strncmp(cause->name, "changed_", 8) == 0 ? (double)cause->count : 0;
     }
     return sum;
 }
@@ -76,43 +73,45 @@ static double changed_tokens(const json_t *row)
 struct crowd {
     json_t *names; /* owned, as the next one; their changed tokens */
     json_t *clients;
-    const json_t *worst; /* borrowed */
+    const struct gv_report_prefill_sums *worst; /* borrowed */
     double tokens;
     double unlisted_tokens; /* changed by senders that the list has no room for */
     double request_count;
 };
 
-static struct crowd gather_crowd(const json_t *model, const json_t *senders)
+static struct crowd gather_crowd(const struct gv_report_prefill_model *model,
+                                 const struct gv_report_prefill_sender_list *senders)
 {
-    struct crowd crowd = {
-        .names = json_object(), .clients = json_object(), .unlisted_tokens = changed_tokens(model)};
-    for (size_t i = 0; i < json_array_size(senders); i++) {
-        const json_t *sender = json_array_get(senders, i);
-        double tokens = fmin(changed_tokens(sender), 0x1p48);
-        if (!json_equal(json_object_get(sender, "model"), json_object_get(model, "model"))) {
+    struct crowd crowd = {.names = json_object(),
+                          .clients = json_object(),
+                          .unlisted_tokens = changed_tokens(&model->sums)};
+    GV_EACH (sender, *senders) {
+        double tokens = fmin(changed_tokens(&sender->sums), 0x1p48);
+        if (strcmp(sender->model, model->model) != 0) {
             continue;
         }
         crowd.unlisted_tokens -= tokens;
-        if (!json_is_true(json_object_get(sender, "is_wasteful")) &&
-            tokens > CROWD_SHARE * gv_tally_get(sender, "prompt_tokens")) {
-            gv_tally_count(crowd.names, gv_json_text(sender, "name"), (json_int_t)tokens);
-            gv_tally_count(crowd.clients, gv_json_text(sender, "client"), (json_int_t)tokens);
-            crowd.worst = crowd.worst != NULL ? crowd.worst : sender;
+        if (!sender->is_wasteful && tokens > CROWD_SHARE * (double)sender->sums.prompt_tokens) {
+            gv_tally_count(crowd.names, sender->name, (json_int_t)tokens);
+            gv_tally_count(crowd.clients, sender->client, (json_int_t)tokens);
+            crowd.worst = crowd.worst != NULL ? crowd.worst : &sender->sums;
             crowd.tokens += tokens;
-            crowd.request_count += gv_tally_get(sender, "requests");
+            crowd.request_count += (double)sender->sums.requests;
         }
     }
     return crowd;
 }
 
 /* One faulty program that many people use. */
-static void judge_crowd(json_t *findings, const json_t *row, const json_t *senders)
+static void judge_crowd(json_t *findings, const struct gv_report_prefill_model *row,
+                        const struct gv_report_prefill_sender_list *senders)
 {
-    const char *model = gv_json_text(row, "model");
+    const char *model = row->model;
     struct crowd crowd = gather_crowd(row, senders);
     double share =
-        (crowd.tokens + crowd.unlisted_tokens) / fmax(gv_tally_get(row, "computed_tokens"), 1);
-    if (share >= GV_PREFILL_WASTE_SHARE && crowd.request_count >= 2 * GV_PREFILL_WASTE_REQUESTS) {
+        (crowd.tokens + crowd.unlisted_tokens) / fmax((double)row->sums.computed_tokens, 1);
+    if (crowd.worst != nullptr && share >= GV_PREFILL_WASTE_SHARE &&
+        crowd.request_count >= 2 * GV_PREFILL_WASTE_REQUESTS) {
         struct gv_tally_text clients = gv_tally_leaders(crowd.clients, crowd.tokens);
         gv_findings_add(
             findings,
@@ -122,71 +121,62 @@ static void judge_crowd(json_t *findings, const json_t *row, const json_t *sende
                 .subject = json_sprintf("Several senders waste prefill of %s", model),
                 .title = json_sprintf("Several senders together waste %.0f%% of the prefill of %s",
                                       100 * share, model),
-                .evidence = gv_findings_sentence(gv_json_text(crowd.worst, "finding"), ""),
+                .evidence = gv_findings_sentence(crowd.worst->finding, ""),
                 .culprit = json_sprintf(
                     "Sent by %s%s%s.", gv_tally_leaders(crowd.names, crowd.tokens).text,
                     clients.text[0] != '\0' ? ", with client " : "", clients.text),
-                .remedy = gv_findings_sentence(gv_json_text(crowd.worst, "advice"),
+                .remedy = gv_findings_sentence(crowd.worst->advice,
                                                "`vinectl cache` lists all senders.")});
     }
     json_decref(crowd.clients);
     json_decref(crowd.names);
 }
 
-static void judge_model(json_t *findings, const json_t *row)
+static void judge_model(json_t *findings, const struct gv_report_prefill_model *row)
 {
-    const char *cause = gv_json_text(row, "cause");
-    const char *model = gv_json_text(row, "model");
-    double computed = gv_tally_get(row, "computed_tokens");
-    double tokens = gv_tally_get(json_object_get(row, "causes"), cause);
-    if (tokens <= MISSED_SHARE * computed ||
-        gv_tally_get(row, "requests") < GV_FINDINGS_REQUESTS_MIN ||
+    const char *cause = gv_or_empty(row->sums.cause);
+    const char *model = row->model;
+    double computed = (double)row->sums.computed_tokens;
+    double tokens = (double)gv_report_count_of(&row->sums.causes, cause);
+    if (tokens <= MISSED_SHARE * computed || row->sums.requests < GV_FINDINGS_REQUESTS_MIN ||
         (strcmp(cause, "unexplained") != 0 && strcmp(cause, "evicted") != 0)) {
         return;
     }
-    gv_findings_add(findings,
-                    (struct gv_finding){
-                        .severity = tokens > MISSED_SHARE * gv_tally_get(row, "prompt_tokens")
-                                        ? GV_SEVERITY_WARNING
-                                        : GV_SEVERITY_NOTICE,
-                        .id = GV_FINDING_MISSES,
-                        .subject = json_sprintf("%s misses its caches", model),
-                        .title = json_sprintf("%.0f%% of the prefill of %s repeats earlier work",
-                                              100 * tokens / computed, model),
-                        .evidence = evidence_of(row),
-                        .remedy = gv_findings_sentence(gv_json_text(row, "advice"),
-                                                       "`vinectl cache` has the figures.")});
+    gv_findings_add(
+        findings,
+        (struct gv_finding){
+            .severity = tokens > MISSED_SHARE * (double)row->sums.prompt_tokens
+                            ? GV_SEVERITY_WARNING
+                            : GV_SEVERITY_NOTICE,
+            .id = GV_FINDING_MISSES,
+            .subject = json_sprintf("%s misses its caches", model),
+            .title = json_sprintf("%.0f%% of the prefill of %s repeats earlier work",
+                                  100 * tokens / computed, model),
+            .evidence = evidence_of(&row->sums),
+            .remedy = gv_findings_sentence(row->sums.advice, "`vinectl cache` has the figures.")});
 }
 
-void gv_findings_of_prefill(json_t *findings, const json_t *prefill)
+void gv_findings_of_prefill(json_t *findings, const struct gv_report_prefill *prefill)
 {
-    size_t at;
-    json_t *row;
-    json_array_foreach(json_object_get(prefill, "senders"), at, row)
-    {
-        judge_sender(findings, row);
+    GV_EACH (sender, prefill->senders) {
+        judge_sender(findings, sender);
     }
-    json_array_foreach(json_object_get(prefill, "models"), at, row)
-    {
-        judge_crowd(findings, row, json_object_get(prefill, "senders"));
-        judge_model(findings, row);
+    GV_EACH (model, prefill->models) {
+        judge_crowd(findings, model, &prefill->senders);
+        judge_model(findings, model);
     }
 }
 
-void gv_findings_extrapolate_prefill(json_t *prefill, uint32_t node_count)
+void gv_findings_extrapolate_prefill(struct gv_report_prefill *prefill, uint32_t node_count)
 {
-    size_t at;
-    json_t *sender;
-    json_array_foreach(json_object_get(prefill, "senders"), at, sender)
-    {
-        double requests = gv_tally_get(sender, "requests");
+    GV_EACH (sender, prefill->senders) {
+        double requests = (double)sender->sums.requests;
         double changes =
-            requests * changed_tokens(sender) / fmax(gv_tally_get(sender, "prompt_tokens"), 1);
+            requests * changed_tokens(&sender->sums) / fmax((double)sender->sums.prompt_tokens, 1);
         /* A single change may be a compaction. */
         if (changes > 1.5 && changes * node_count >= GV_PREFILL_WASTE_REQUESTS &&
-            changes > CROWD_SHARE * requests &&
-            gv_tally_get(sender, "waste_share") >= GV_PREFILL_WASTE_SHARE) {
-            json_object_set_new(sender, "is_wasteful", json_true());
+            changes > CROWD_SHARE * requests && sender->waste_share >= GV_PREFILL_WASTE_SHARE) {
+            sender->is_wasteful = true;
         }
     }
 }

@@ -32,43 +32,37 @@ static struct figure_text percent(const char *mark, uint64_t part, uint64_t whol
     return out;
 }
 
-static uint64_t unreported_tokens(const json_t *item)
+static uint64_t unreported_tokens(const struct gv_report_prefill_sums *sums)
 {
-    return number_of(item, "estimated_tokens") + number_of(item, "predicted_tokens");
+    return sums->estimated_tokens + sums->predicted_tokens;
 }
 
-static struct figure_text cached_share(const json_t *item)
+static struct figure_text cached_share(const struct gv_report_prefill_sums *sums)
 {
-    return percent(unreported_tokens(item) > 0 ? "~" : "", number_of(item, "cached_tokens"),
-                   number_of(item, "prompt_tokens"));
+    return percent(unreported_tokens(sums) > 0 ? "~" : "", sums->cached_tokens,
+                   sums->prompt_tokens);
 }
 
 /* Add the columns from REQUESTS to PARTIAL. Causes are grouped by how their names begin. */
-static void add_sums(struct table *table, const json_t *item)
+static void add_sums(struct table *table, const struct gv_report_prefill_sums *sums)
 {
     static const char *const groups[] = {"new",       "changed",     "evicted",
                                          "elsewhere", "unexplained", "partial"};
-    json_t *causes = json_object_get(item, "causes");
-    table_number(table, number_of(item, "requests"));
-    table_figure(table, cached_share(item).text,
-                 (double)number_of(item, "cached_tokens") /
-                     fmax((double)number_of(item, "prompt_tokens"), 1));
-    if (number_of(item, "loaded_tokens") > 0) {
-        table_number(table, number_of(item, "loaded_tokens"));
+    table_number(table, sums->requests);
+    table_figure(table, cached_share(sums).text,
+                 (double)sums->cached_tokens / fmax((double)sums->prompt_tokens, 1));
+    if (sums->loaded_tokens > 0) {
+        table_number(table, sums->loaded_tokens);
     } else {
         table_figure(table, "", 0);
     }
-    table_number(table, number_of(item, "computed_tokens"));
+    table_number(table, sums->computed_tokens);
     for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
         uint64_t tokens = 0;
-        const char *cause;
-        const json_t *count;
-        json_object_foreach(causes, cause, count)
-        {
-            bool belongs = strncmp(cause, groups[i], strlen(groups[i])) == 0;
-            tokens += belongs ? (uint64_t)json_integer_value(count) : 0;
+        GV_EACH (cause, sums->causes) {
+            tokens += strncmp(cause->name, groups[i], strlen(groups[i])) == 0 ? cause->count : 0;
         }
-        table_text(table, percent("", tokens, number_of(item, "computed_tokens")).text);
+        table_text(table, percent("", tokens, sums->computed_tokens).text);
     }
 }
 
@@ -76,81 +70,79 @@ static void add_sums(struct table *table, const json_t *item)
     "#REQUESTS", "#CACHED", "#LOADED", "#COMPUTED", "#NEW", "#CHANGED", "#EVICTED", "#ELSEWHERE",  \
         "#UNEXPLAINED", "#PARTIAL"
 
-static void list_senders(struct table *table, const json_t *senders)
+static void list_senders(struct table *table, const struct gv_report_prefill_sender_list *senders)
 {
-    static const char *const names[] = {"SENDER",    "KEY",   "CLIENT", "MODEL",
-                                        SUM_COLUMNS, "CAUSE", NULL};
+    static const char *const more[] = {SUM_COLUMNS, "CAUSE", NULL};
     static const char *const optional[] = {"PARTIAL",  "UNEXPLAINED", "ELSEWHERE", "EVICTED", "NEW",
                                            "REQUESTS", "CHANGED",     "KEY",       NULL};
-    table_init(table, names);
+    COLUMNS_INIT(table, prefill_sender, more);
     table->optional = optional;
-    for (size_t i = 0; i < json_array_size(senders); i++) {
-        const json_t *sender = json_array_get(senders, i);
-        table_text(table, text_of(sender, "name"));
-        table_text(table, text_of(sender, "key"));
-        table_text(table, text_of(sender, "client"));
-        table_text(table, text_of(sender, "model"));
-        add_sums(table, sender);
-        table_text(table, text_of(sender, "cause"));
+    GV_EACH (sender, *senders) {
+        COLUMNS_ADD(table, prefill_sender, sender);
+        add_sums(table, &sender->sums);
+        table_text(table, sender->sums.cause);
     }
 }
 
-static void print_models(const struct context *context, const json_t *models)
+static void print_models(const struct context *context,
+                         const struct gv_report_prefill_model_list *models)
 {
-    static const char *const names[] = {"MODEL", SUM_COLUMNS, NULL};
+    static const char *const more[] = {SUM_COLUMNS, NULL};
     struct table table;
-    table_init(&table, names);
-    for (size_t i = 0; i < json_array_size(models); i++) {
-        table_text(&table, text_of(json_array_get(models, i), "model"));
-        add_sums(&table, json_array_get(models, i));
+    COLUMNS_INIT(&table, prefill_model, more);
+    GV_EACH (model, *models) {
+        COLUMNS_ADD(&table, prefill_model, model);
+        add_sums(&table, &model->sums);
     }
     table_drop_if_empty(&table, "LOADED");
     overview_print_table(context, &table);
 }
 
 /* Advice that has just been given is not repeated. */
-static void print_findings(const json_t *senders, size_t count_max)
+static void print_findings(const struct gv_report_prefill_sender_list *senders, size_t count_max)
 {
     const char *last_advice = "";
-    for (size_t i = 0; i < json_array_size(senders) && count_max > 0; i++) {
-        const json_t *sender = json_array_get(senders, i);
-        if (text_of(sender, "cause")[0] == '\0') {
+    GV_EACH (sender, *senders) {
+        if (sender->sums.cause == nullptr || count_max == 0) {
             continue;
         }
-        print_line(stdout, "%s: %s cached; %s", text_of(sender, "name"), cached_share(sender).text,
-                   text_of(sender, "finding"));
-        if (flag_of(sender, "is_wasteful")) {
+        print_line(stdout, "%s: %s cached; %s", sender->name, cached_share(&sender->sums).text,
+                   sender->sums.finding);
+        if (sender->is_wasteful) {
             print_line(stdout, "  This wastes %s of the prefill of %s.",
-                       figure(sender, "waste_share", UNIT_SHARE).text, text_of(sender, "model"));
+                       FIGURE(prefill_sender, sender, waste_share), sender->model);
         }
-        if (strcmp(text_of(sender, "advice"), last_advice) != 0) {
-            last_advice = text_of(sender, "advice");
+        if (strcmp(sender->sums.advice, last_advice) != 0) {
+            last_advice = sender->sums.advice;
             print_line(stdout, "  Advice: %s.", last_advice);
         }
         count_max -= 1;
     }
 }
 
-static void print_predictions(const json_t *models, size_t count_max)
+static struct figure_text hits_with(const struct gv_report_prefill_model *model, const char *factor)
 {
-    for (size_t i = 0; i < json_array_size(models) && i < count_max; i++) {
-        const json_t *model = json_array_get(models, i);
-        const json_t *hits = json_object_get(model, "hits_with_memory");
+    return figure_text(gv_report_number_of(&model->hits_with_memory, factor), GV_UNIT_SHARE, false);
+}
+
+static void print_predictions(const struct gv_report_prefill_model_list *models, size_t count_max)
+{
+    for (size_t i = 0; i < models->count && i < count_max; i++) {
+        const struct gv_report_prefill_model *model = &models->items[i];
         print_line(stdout,
                    "%s: %s cached; with 1.5, 2 and 4 times the KV memory it would be %s, %s and %s",
-                   text_of(model, "model"), cached_share(model).text,
-                   figure(hits, "1.5", UNIT_SHARE).text, figure(hits, "2", UNIT_SHARE).text,
-                   figure(hits, "4", UNIT_SHARE).text);
+                   model->model, cached_share(&model->sums).text, hits_with(model, "1.5").text,
+                   hits_with(model, "2").text, hits_with(model, "4").text);
     }
 }
 
-static void print_legend(const json_t *models)
+static void print_legend(const struct gv_report_prefill_model_list *models)
 {
     uint64_t unreported = 0;
     uint64_t all = 0;
-    for (size_t i = 0; i < json_array_size(models); i++) {
-        unreported += unreported_tokens(json_array_get(models, i));
-        all += number_of(json_array_get(models, i), "prompt_tokens");
+    GV_EACH (model, *models) {
+        unreported += unreported_tokens(&model->sums);
+        all += model->sums.prompt_tokens;
     }
     if (unreported > 0) {
         print_line(stdout,
@@ -162,22 +154,26 @@ static void print_legend(const json_t *models)
 }
 
 static enum outcome print_prefill(const struct context *context, const struct window *window,
-                                  json_t *prefill)
+                                  struct overview *overview)
 {
-    json_t *senders = json_object_get(prefill, "senders");
-    const json_t *models = json_object_get(prefill, "models");
-    size_t count = json_array_size(senders);
-    bool is_cut = flag_of(prefill, "has_more_senders");
+    json_t *json = json_object_get(overview->json, GV_REPORT_NAME(overview, prefill));
+    const struct gv_report_prefill *prefill = &overview->report.prefill;
+    const struct gv_report_prefill_model_list *models = &prefill->models;
+    size_t count = prefill->senders.count;
+    bool is_cut = prefill->has_more_senders;
     struct selection selection = context->selection;
     struct table table;
     if (selection.limit == 0 && !context->wide && !context->json && context->headers) {
         selection.limit = SENDER_ROWS;
     }
-    list_senders(&table, senders);
-    bool is_valid = selection_apply(&selection, &table, senders);
+    list_senders(&table, &prefill->senders);
+    bool is_valid = selection_apply(&selection, &table,
+                                    json_object_get(json, GV_REPORT_NAME(prefill, senders)));
+    struct gv_report_prefill_sender_list selected =
+        GV_REPORT_DECODE(&overview->memory, prefill, json).senders;
     table_drop_if_empty(&table, "LOADED");
     if (is_valid && context->json) {
-        print_json(json_incref(prefill));
+        print_json(json_incref(json));
     } else if (is_valid && !context->headers) {
         table_print(&table, false);
     } else if (is_valid && count == 0) {
@@ -186,14 +182,14 @@ static enum outcome print_prefill(const struct context *context, const struct wi
         print_models(context, models);
         table_print(&table, true);
         putchar('\n');
-        print_findings(senders, context->wide ? count : ADVICE_LINES);
+        print_findings(&selected, context->wide ? count : ADVICE_LINES);
         print_predictions(models, context->wide ? SIZE_MAX : ADVICE_LINES);
         print_legend(models);
         print_line(stdout,
                    "%zu of %s%zu senders in the last %s; NEW to PARTIAL are shares of the "
                    "COMPUTED tokens",
-                   json_array_size(senders), is_cut ? "at least " : "",
-                   is_cut ? (size_t)number_of(prefill, "sender_count") : count, window->words);
+                   selected.count, is_cut ? "at least " : "",
+                   is_cut ? (size_t)prefill->sender_count : count, window->words);
     }
     if (is_valid && is_cut && !context->json) {
         print_error("the list was cut to %zu senders: first those that --filter finds by name, "
@@ -205,11 +201,11 @@ static enum outcome print_prefill(const struct context *context, const struct wi
 }
 
 /* Admission keeps the hits high, so they alone do not show a lack of memory. */
-static void print_waiting(const json_t *groups)
+static void print_waiting(const struct gv_report_group_list *groups)
 {
     uint64_t count = 0;
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        count += number_of(json_array_get(groups, i), "queued");
+    GV_EACH (group, *groups) {
+        count += group->queued.value;
     }
     if (count > 0) {
         print_line(stdout,
@@ -229,12 +225,11 @@ static const struct window *find_window(const struct context *context)
     return NULL;
 }
 
-static size_t count_live_nodes(const json_t *overview)
+static size_t count_live_nodes(const struct gv_report_overview *overview)
 {
-    const json_t *nodes = json_object_get(overview, "nodes");
     size_t count = 0;
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        count += strcmp(text_of(json_array_get(nodes, i), "state"), "dead") != 0;
+    GV_EACH (node, overview->nodes) {
+        count += strcmp(node->state, "dead") != 0;
     }
     return count;
 }
@@ -285,23 +280,24 @@ enum outcome cache_command(const struct context *context)
     char *path =
         request_path_with(window->path, "prefill_sender",
                           json_string_length(sought) > 0 ? json_string_value(sought) : NULL);
-    json_t *overview = ask_one(context, path, gv_slice_of(NULL, 0), &outcome);
+    struct overview overview;
+    overview_init(&overview, ask_one(context, path, gv_slice_of(NULL, 0), &outcome));
     free(path);
     json_decref(sought);
-    json_t *prefill = json_object_get(overview, "prefill");
-    size_t counted = number_of(prefill, "node_count");
+    size_t counted = overview.report.prefill.node_count;
+    size_t live = count_live_nodes(&overview.report);
     if (counted > 0) {
-        outcome = print_prefill(context, window, prefill);
+        outcome = print_prefill(context, window, &overview);
     }
     if (outcome == OUTCOME_OK && !context->json && context->headers) {
-        print_waiting(json_object_get(overview, "groups"));
+        print_waiting(&overview.report.groups);
     }
-    if (outcome == OUTCOME_OK && counted < count_live_nodes(overview)) {
-        print_error("only %zu of %zu nodes are counted; the others did not respond to node %s, are "
-                    "of an older version, or have --prefill-history-bytes 0",
-                    counted, count_live_nodes(overview), text_of(overview, "node"));
+    if (outcome == OUTCOME_OK && counted < live) {
+        print_error("only %zu of %zu nodes are counted; the others did not respond to node %s, "
+                    "or have --prefill-history-bytes 0",
+                    counted, live, overview.report.node);
         outcome = OUTCOME_PARTIAL;
     }
-    json_decref(overview);
+    overview_deinit(&overview);
     return outcome;
 }

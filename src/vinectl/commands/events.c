@@ -6,11 +6,13 @@
 #include "vinectl/selection.h"
 #include "vinectl/visible.h"
 
-static enum outcome print_events(const struct context *context, const char *node, json_t *events)
+static enum outcome print_events(const struct context *context, const struct overview *overview)
 {
+    const char *node = overview->report.node;
+    json_t *events = json_object_get(overview->json, GV_REPORT_NAME(overview, events));
+    size_t count = overview->report.events.count;
     struct table table;
-    size_t count = json_array_size(events);
-    overview_list_events(&table, events, count);
+    overview_list_events(&table, &overview->report.events, count);
     bool is_valid = selection_apply(&context->selection, &table, events);
     if (is_valid && context->json) {
         print_json(json_pack("{s:s, s:O}", "node", node, "events", events));
@@ -28,15 +30,11 @@ static enum outcome print_events(const struct context *context, const char *node
 enum outcome events_command(const struct context *context)
 {
     enum outcome outcome = OUTCOME_OK;
-    json_t *overview = ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome);
-    json_t *events = json_object_get(overview, "events");
-    if (json_is_array(events)) {
-        outcome = print_events(context, text_of(overview, "node"), events);
-    } else if (overview != NULL) {
-        print_error("node %s is of a version that keeps no events; ask a newer one with --endpoint",
-                    text_of(overview, "node"));
-        outcome = OUTCOME_DEGRADED;
+    struct overview overview;
+    overview_init(&overview, ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome));
+    if (overview.json != nullptr) {
+        outcome = print_events(context, &overview);
     }
-    json_decref(overview);
+    overview_deinit(&overview);
     return outcome;
 }

@@ -67,11 +67,11 @@ static void print_estimates(const struct context *context, json_t *models)
             bool has_number = number_of(estimate, "target_engines") > 0;
             table_text(&table, name);
             table_text(&table, text_of(estimate, "pool"));
-            overview_add_figure(&table, estimate, "target_ms", UNIT_MS);
-            overview_add_figure(&table, estimate, "attainable_ms", UNIT_MS);
+            overview_add_figure(&table, estimate, "target_ms", GV_UNIT_MS);
+            overview_add_figure(&table, estimate, "attainable_ms", GV_UNIT_MS);
             table_number(&table, number_of(estimate, "ready_engines"));
             overview_add_figure(&table, has_number ? estimate : NULL, "target_engines",
-                                UNIT_AMOUNT);
+                                GV_UNIT_AMOUNT);
         }
     }
     if (table.cell_count > 0) {

@@ -191,8 +191,9 @@ static json_t *matrix_json(const struct answers *answers, const struct names *na
     return matrix;
 }
 
-/* A new array of the findings about links, refused nodes, and nodes that are alone. */
-static json_t *judge_links(const struct answers *answers)
+/* The findings about links, refused nodes, and nodes that are alone. */
+static struct gv_report_finding_list judge_links(struct gv_report_memory *memory,
+                                                 const struct answers *answers)
 {
     json_t *nodes = json_array();
     json_t *alone = json_array();
@@ -213,12 +214,10 @@ static json_t *judge_links(const struct answers *answers)
     if (json_object_size(findings) == 0) {
         gv_findings_add_observed(findings, GV_FINDING_ALONE, "Node", alone);
     }
-    json_t *list = json_array();
-    const char *subject;
-    json_t *finding;
-    json_object_foreach(findings, subject, finding)
-    {
-        json_array_append(list, finding);
+    struct gv_report_named_finding_list found = gv_findings_report(memory, findings);
+    struct gv_report_finding_list list = {};
+    GV_EACH (named, found) {
+        GV_REPORT_APPEND(memory, &list, &named->finding);
     }
     json_decref(observations);
     json_decref(findings);
@@ -235,20 +234,22 @@ static enum outcome report(const struct context *context, const struct answers *
         print_matrix(context, answers, names);
     }
     check_pairs(context, answers, &findings);
-    json_t *links = judge_links(answers);
-    const char *title = text_of(json_array_get(links, 0), "title");
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    struct gv_report_finding_list links = judge_links(&memory, answers);
+    const char *title = links.count > 0 ? links.items[0].title : "";
     bool are_all_alive = findings.one_sided + findings.disconnected + findings.silent == 0;
-    bool good = are_all_alive && json_array_size(links) == 0;
+    bool good = are_all_alive && links.count == 0;
     if (!context->json) {
-        overview_print_alarms(context, links, true);
+        overview_print_alarms(context, &links, true);
     }
     if (context->json) {
         print_verdict_json(answers,
-                           json_pack("{s:b, s:i, s:i, s:i, s:o, s:O, s:O}", "healthy", good,
+                           json_pack("{s:b, s:i, s:i, s:i, s:o, s:O, s:o}", "healthy", good,
                                      "one_sided", (int)findings.one_sided, "apart",
                                      (int)findings.disconnected, "silent", (int)findings.silent,
                                      "matrix", matrix_json(answers, names), "pairs", findings.list,
-                                     "findings", links));
+                                     "findings", GV_REPORT_ENCODE_LIST(&memory, finding, &links)));
     } else if (good) {
         print_line(stdout, "healthy: all %zu nodes reach each other", answers->answered);
     } else if (are_all_alive) {
@@ -259,7 +260,7 @@ static enum outcome report(const struct context *context, const struct answers *
                            title, title[0] != '\0' ? "; " : "", findings.one_sided,
                            findings.disconnected, findings.silent);
     }
-    json_decref(links);
+    gv_report_memory_deinit(&memory);
     json_decref(findings.list);
     return answers_outcome(answers, good);
 }

@@ -23,12 +23,12 @@ static void explain_waits(const json_t *turn, json_t *reasons)
 {
     const char *reason = text_of(turn, "queue_reason");
     if (number_of(turn, "wait_ms") > 0) {
-        say(reasons, "queued %s at the node's limit", figure(turn, "wait_ms", UNIT_MS).text);
+        say(reasons, "queued %s at the node's limit", figure(turn, "wait_ms", GV_UNIT_MS).text);
     }
     if (strcmp(reason, "turn") == 0) {
-        say(reasons, "queued %s behind other requests", figure(turn, "queue_ms", UNIT_MS).text);
+        say(reasons, "queued %s behind other requests", figure(turn, "queue_ms", GV_UNIT_MS).text);
     } else if (reason[0] != '\0') {
-        say(reasons, "queued %s for %s%s", figure(turn, "queue_ms", UNIT_MS).text,
+        say(reasons, "queued %s for %s%s", figure(turn, "queue_ms", GV_UNIT_MS).text,
             strcmp(reason, "worker") == 0 ? "a " : "", reason);
     }
 }
@@ -146,10 +146,10 @@ void session_turns_list(struct table *table, const json_t *turns, bool is_wide)
         table_text(table, text_of(turn, "outcome"));
         table_number(table, number_of(turn, "prompt_tokens"));
         session_turns_add_cached(table, turn);
-        overview_add_figure(table, turn, "output_tokens", UNIT_AMOUNT);
-        overview_add_figure(table, turn, "load", UNIT_AMOUNT);
-        overview_add_figure(table, turn, "ttft_ms", UNIT_MS);
-        overview_add_figure(table, turn, "total_ms", UNIT_MS);
+        overview_add_figure(table, turn, "output_tokens", GV_UNIT_AMOUNT);
+        overview_add_figure(table, turn, "load", GV_UNIT_AMOUNT);
+        overview_add_figure(table, turn, "ttft_ms", GV_UNIT_MS);
+        overview_add_figure(table, turn, "total_ms", GV_UNIT_MS);
         if (is_wide) {
             table_text(table, text_of(turn, "model"));
             table_text(table, text_of(turn, "prefill"));

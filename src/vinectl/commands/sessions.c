@@ -143,7 +143,7 @@ static void list_sessions(struct table *table, const json_t *sessions, bool is_w
         table_number(table, number_of(session, "turns"));
         table_number(table, number_of(session, "context_tokens"));
         session_turns_add_cached(table, session);
-        overview_add_figure(table, session, "queued_ms", UNIT_MS);
+        overview_add_figure(table, session, "queued_ms", GV_UNIT_MS);
         table_age(table, number_of(session, "idle_ms") / 1000);
         if (is_wide) {
             table_text(table, text_of(session, "prefill"));
@@ -162,7 +162,11 @@ static void print_last_line(const struct answers *answers, const json_t *result)
     const json_t *turns = json_object_get(result, "turns");
     char summary[SESSION_COUNTS_BYTES];
     if (turns == NULL) {
-        overview_describe_sessions(json_object_get(result, "states"), summary);
+        struct gv_report_memory memory;
+        gv_report_memory_init(&memory);
+        overview_describe_sessions(
+            &GV_REPORT_DECODE(&memory, session_counts, json_object_get(result, "states")), summary);
+        gv_report_memory_deinit(&memory);
     } else {
         (void)snprintf(summary, sizeof summary, "%s",
                        json_array_size(json_object_get(result, "sessions")) > 0

@@ -13,10 +13,10 @@
 #define NAMES_SHOWN 5
 
 struct summary {
-    json_t *overview; /* owned; NULL: the endpoint gave none */
-    size_t nodes;     /* members that have not left */
-    json_t *findings; /* owned array */
-    bool agree;       /* in state, options and keys */
+    struct overview overview;
+    size_t nodes; /* members that have not left */
+    struct gv_report_finding_list findings;
+    bool agree; /* in state, options and keys */
     uint64_t workers;
     uint64_t workers_ready;
     uint64_t workers_failing; /* ready at the endpoint, but not at every node */
@@ -92,20 +92,17 @@ static void count_one(json_t *counts, const char *name)
 /* The workers of each pool by state, as a new reference. The table of models comes from the
  * overview, which is newer than the endpoint's status and has all nodes' opinions. So the other
  * counts on the screen must come from there too. */
-static json_t *count_workers(const json_t *status, const json_t *overview)
+static json_t *count_workers(const json_t *status, const struct overview *overview)
 {
-    const json_t *groups = json_object_get(overview, "groups");
-    if (groups == NULL) {
+    if (overview->json == nullptr) {
         return json_incref(json_object_get(status, "workers"));
     }
     json_t *pools = json_pack("{s:{}, s:{}, s:{}}", "regular", "prefill", "decode");
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        const json_t *group = json_array_get(groups, i);
-        const json_t *workers = json_object_get(group, "workers");
-        json_t *counts = gv_json_child(pools, text_of(group, "pool"));
-        for (size_t k = 0; k < json_array_size(workers); k++) {
+    GV_EACH (group, overview->report.groups) {
+        json_t *counts = gv_json_child(pools, group->pool);
+        GV_EACH (worker, group->workers) {
             count_one(counts, "total");
-            count_one(counts, text_of(json_array_get(workers, k), "state"));
+            count_one(counts, worker->state);
         }
     }
     return pools;
@@ -207,9 +204,10 @@ static void print_status_json(const struct answers *answers, const struct summar
     json_t *json = json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint",
                              problem, "agree", summary->agree, "nodes", nodes);
     json_object_set(json, "saturation", json_object_get(answers_own(answers), "saturation"));
-    json_object_set_new(json, "traffic_checked",
-                        json_boolean(json_object_get(summary->overview, "failing") != NULL));
-    json_object_set(json, "findings", summary->findings);
+    json_object_set_new(json, "traffic_checked", json_boolean(summary->overview.json != nullptr));
+    json_object_set_new(
+        json, "findings",
+        GV_REPORT_ENCODE_LIST(&summary->overview.memory, finding, &summary->findings));
     differences_to_json(differences, json);
     print_verdict_json(answers, json);
 }
@@ -232,37 +230,34 @@ static json_t *ask_overview(const struct context *context, const struct answers 
 }
 
 static void print_overview(const struct context *context, const struct answers *answers,
-                           const json_t *overview, const json_t *findings)
+                           struct overview *overview, const struct gv_report_finding_list *findings)
 {
-    if (overview == NULL) {
+    if (overview->json == nullptr) {
         const json_t *saturation = json_object_get(answers_own(answers), "saturation");
         for (size_t i = 0; i < json_array_size(saturation); i++) {
             print_line(stdout, "warning: %s", text_of(json_array_get(saturation, i), "text"));
         }
         print_line(stdout, "notice: Failed requests were not checked; try `vinectl top`");
     }
-    overview_print_models(context, overview);
-    overview_print_tenants(context, overview);
-    overview_print_capacity(context, overview);
+    overview_print_models(context, &overview->report);
+    overview_print_tenants(context, &overview->report);
+    overview_print_capacity(context, &overview->report);
     overview_print_alarms(context, findings, true);
     overview_print_faults(context, overview);
 }
 
 /* Requests that wait are no fault, so this does not change the verdict. */
-static void print_admission(const json_t *admission)
+static void print_admission(const struct gv_report_admission *admission)
 {
-    size_t at;
-    json_t *queue;
-    if (text_of(admission, "note")[0] != '\0') {
-        print_line(stdout, "%s", text_of(admission, "note"));
+    if (admission->note[0] != '\0') {
+        print_line(stdout, "%s", admission->note);
     }
-    json_array_foreach(json_object_get(admission, "queues"), at, queue)
-    {
+    GV_EACH (queue, admission->queues) {
         print_line(stdout,
                    "waiting: %" PRIu64
                    " for %s, up to %.1f s; the first waits for %s. `vinectl top` says who",
-                   number_of(queue, "waiting"), text_of(queue, "key"),
-                   (double)number_of(queue, "longest_wait_ms") / 1000, text_of(queue, "reason"));
+                   queue->waiting, queue->key, (double)queue->longest_wait_ms / 1000,
+                   queue->reason);
     }
 }
 
@@ -275,10 +270,8 @@ static void print_verdict(const struct answers *answers, const struct summary *s
         return;
     }
     /* The findings of this command are newer than those of the overview. */
-    json_t *merged = json_pack("{s:O, s:b}", "alarms", summary->findings, "saturated",
-                               flag_of(summary->overview, "saturated"));
-    struct headline headline = overview_headline(merged);
-    json_decref(merged);
+    struct headline headline =
+        overview_headline(&summary->findings, summary->overview.report.saturated);
     bool is_one = summary->nodes == 1;
     print_line(stdout,
                "%s: %s%zu node%s of cluster %s%s, %" PRIu64 " of %" PRIu64
@@ -298,26 +291,26 @@ enum outcome status_command(const struct context *context)
     }
     bool has_one_state = judge_nodes(&judge, context, &answers);
     struct summary summary = {.agree = has_one_state && judge.differences.fault_count == 0};
-    summary.overview = ask_overview(context, &answers);
-    json_t *workers = count_workers(answers_own(&answers), summary.overview);
+    struct overview *overview = &summary.overview;
+    overview_init(overview, ask_overview(context, &answers));
+    json_t *workers = count_workers(answers_own(&answers), overview);
     print_tables(context, &answers, workers, &summary);
     json_decref(workers);
-    summary.findings = gv_judge_list(&judge, summary.overview);
-    json_t *complaint = gv_judge_complaint(&judge, summary.overview, summary.workers_ready,
-                                           summary.workers_failing, summary.workers);
-    const char *problem = complaint != NULL ? json_string_value(complaint) : "";
+    summary.findings = gv_judge_list(&overview->memory, &judge, &overview->report);
+    const char *problem =
+        gv_judge_complaint(&overview->memory, &judge, &overview->report, summary.workers_ready,
+                           summary.workers_failing, summary.workers);
     if (context->json) {
         print_status_json(&answers, &summary, &judge.differences, problem);
     } else {
-        print_overview(context, &answers, summary.overview, summary.findings);
+        print_overview(context, &answers, overview, &summary.findings);
         differences_print_lines(&judge.differences);
-        print_admission(json_object_get(answers_own(&answers), "admission"));
+        print_admission(&GV_REPORT_DECODE(&overview->memory, admission,
+                                          json_object_get(answers_own(&answers), "admission")));
         print_verdict(&answers, &summary, problem);
     }
     outcome = answers_outcome(&answers, problem[0] == '\0');
-    json_decref(summary.overview);
-    json_decref(summary.findings);
-    json_decref(complaint);
+    overview_deinit(overview);
     gv_judge_deinit(&judge);
     answers_deinit(&answers);
     return outcome;

@@ -16,137 +16,101 @@
 #define READY_ROWS    20 /* of a model; -o wide has all */
 #define FAULT_ROWS    5  /* of a model and state; if there are more, their line stands for them */
 
-#define TRAFFIC_TITLES "STATE", "#LOAD", "#REQ/s", "#FAIL", "#HITS", "#TTFT", "#P95", "#TOK/s"
-
-/* `item` is a node or a worker. */
-static void add_traffic(struct table *table, const json_t *item)
+static void print_summary(const struct gv_report_overview *overview)
 {
-    const json_t *traffic = json_object_get(item, "traffic");
-    table_text(table, text_of(item, "state"));
-    table_text(table, figure(item, "in_flight", UNIT_AMOUNT).text);
-    table_text(table, figure(traffic, "requests_per_s", UNIT_AMOUNT).text);
-    table_text(table, figure(traffic, "failed_share", UNIT_SHARE).text);
-    table_text(table, figure(traffic, "hit_rate", UNIT_SHARE).text);
-    table_text(table, figure(traffic, "first_token_p50_ms", UNIT_MS).text);
-    table_text(table, figure(traffic, "first_token_p95_ms", UNIT_MS).text);
-    table_text(table, figure(traffic, "output_tokens_per_s", UNIT_AMOUNT).text);
-}
-
-static void print_summary(const json_t *overview)
-{
-    const json_t *traffic = json_object_get(overview, "traffic");
-    bool is_predicted = json_object_get(traffic, "hit_rate") == NULL &&
-                        json_object_get(traffic, "predicted_hit_rate") != NULL;
+    const struct gv_report_traffic *traffic = &overview->traffic;
+    const struct gv_report_most_wait *most = overview->most_wait;
+    bool is_predicted = !traffic->hit_rate.is_known && traffic->predicted_hit_rate.is_known;
     print_line(stdout, "Cluster %s, last %s s: %s requests/s, failed %s, %s output tokens/s",
-               text_of(overview, "cluster_id"), figure(overview, "window_s", UNIT_AMOUNT).text,
-               figure(traffic, "requests_per_s", UNIT_AMOUNT).text,
-               figure(traffic, "failed_share", UNIT_SHARE).text,
-               figure(traffic, "output_tokens_per_s", UNIT_AMOUNT).text);
-    const json_t *most = json_object_get(overview, "most_wait");
-    if (most != NULL) {
+               overview->cluster_id, FIGURE(overview, overview, window_s),
+               FIGURE(traffic, traffic, requests_per_s), FIGURE(traffic, traffic, failed_share),
+               FIGURE(traffic, traffic, output_tokens_per_s));
+    if (most != nullptr) {
         print_line(stdout, "Most clients are queued: %s of %s, for a median of %s so far",
-                   figure(most, "queued", UNIT_AMOUNT).text, figure(most, "open", UNIT_AMOUNT).text,
-                   figure(most, "p50_ms", UNIT_MS).text);
+                   FIGURE(most_wait, most, queued), FIGURE(most_wait, most, open),
+                   FIGURE(most_wait, most, p50_ms));
     }
     print_line(stdout, "TTFT %s, p95 %s; cache hit rate %s%s",
-               figure(traffic, "first_token_p50_ms", UNIT_MS).text,
-               figure(traffic, "first_token_p95_ms", UNIT_MS).text,
-               figure(traffic, is_predicted ? "predicted_hit_rate" : "hit_rate", UNIT_SHARE).text,
+               FIGURE(traffic, traffic, first_token_p50_ms),
+               FIGURE(traffic, traffic, first_token_p95_ms),
+               is_predicted ? FIGURE(traffic, traffic, predicted_hit_rate)
+                            : FIGURE(traffic, traffic, hit_rate),
                is_predicted ? " (predicted)" : "");
-    const json_t *estimated = json_object_get(traffic, "estimated");
-    if (json_object_get(estimated, "hit_rate") != NULL) {
+    struct gv_maybe_number unreported =
+        gv_report_number_of(&traffic->estimated, GV_REPORT_NAME(traffic, hit_rate));
+    if (unreported.is_known) {
         print_line(stdout,
                    "~ is an estimate: engines did not report the hits of %s of the prompt tokens",
-                   figure(estimated, "hit_rate", UNIT_SHARE).text);
+                   figure_text(unreported, GV_UNIT_SHARE, false).text);
     }
-    if (json_object_get(traffic, "between_tokens_p50_ms") != NULL) {
+    if (traffic->between_tokens_p50_ms.is_known) {
         print_line(stdout, "Inter-token latency %s, p95 %s",
-                   figure(traffic, "between_tokens_p50_ms", UNIT_MS).text,
-                   figure(traffic, "between_tokens_p95_ms", UNIT_MS).text);
+                   FIGURE(traffic, traffic, between_tokens_p50_ms),
+                   FIGURE(traffic, traffic, between_tokens_p95_ms));
     }
-    if (number_of(traffic, "unanswered") > 0) {
+    if (traffic->unanswered.value > 0) {
         print_line(stdout, "Still without a first token: %" PRIu64 ", for up to %s",
-                   number_of(traffic, "unanswered"),
-                   figure(traffic, "longest_wait_ms", UNIT_MS).text);
+                   traffic->unanswered.value, FIGURE(traffic, traffic, longest_wait_ms));
     }
 }
 
-static void print_queue(const struct context *context, const json_t *queue)
+static void print_queue(const struct context *context, const struct gv_report_queue *queue)
 {
-    static const char *const names[] = {"TENANT",  "CLASS",   "#WAIT", "#LONGEST",
-                                        "#WEIGHT", "#TOKENS", NULL};
     print_line(stdout, "%s: %" PRIu64 " queued for up to %s; the first waits for %s: %s",
-               text_of(queue, "key"), number_of(queue, "waiting"),
-               figure(queue, "longest_wait_ms", UNIT_MS).text, text_of(queue, "reason"),
-               text_of(queue, "why"));
+               queue->key, queue->waiting, FIGURE(queue, queue, longest_wait_ms), queue->reason,
+               queue->why);
     struct table table;
-    table_init(&table, names);
-    size_t at;
-    json_t *tenant;
-    json_array_foreach(json_object_get(queue, "tenants"), at, tenant)
-    {
-        table_text(&table, text_of(tenant, "tenant"));
-        table_text(&table, text_of(tenant, "class"));
-        table_number(&table, number_of(tenant, "waiting"));
-        table_text(&table, figure(tenant, "longest_wait_ms", UNIT_MS).text);
-        table_text(&table, figure(tenant, "weight", UNIT_AMOUNT).text);
-        table_number(&table, number_of(tenant, "served_tokens"));
+    COLUMNS_INIT(&table, waiting_tenant, nullptr);
+    GV_EACH (tenant, queue->tenants) {
+        COLUMNS_ADD(&table, waiting_tenant, tenant);
     }
     overview_print_table(context, &table);
 }
 
-static void print_nodes(const struct context *context, const json_t *nodes)
+static void print_nodes(const struct context *context, const struct gv_report_node_list *nodes)
 {
-    static const char *const names[] = {"NODE", TRAFFIC_TITLES, "#WAIT", NULL};
     struct table table;
-    table_init(&table, names);
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        table_text(&table, text_of(json_array_get(nodes, i), "name"));
-        add_traffic(&table, json_array_get(nodes, i));
-        table_text(&table, figure(json_array_get(nodes, i), "queued", UNIT_AMOUNT).text);
+    COLUMNS_INIT(&table, node, nullptr);
+    GV_EACH (node, *nodes) {
+        COLUMNS_ADD(&table, node, node);
     }
     overview_print_table(context, &table);
+}
+
+static bool is_ready(const struct gv_report_worker *worker)
+{
+    return strcmp(worker->state, "ready") == 0;
 }
 
 /* A window may have room for the first ones only: those that are not ready, then the busiest. */
 static int by_urgency(const void *first, const void *second)
 {
-    const json_t *a = *(const json_t *const *)first;
-    const json_t *b = *(const json_t *const *)second;
-    int order =
-        (strcmp(text_of(a, "state"), "ready") == 0) - (strcmp(text_of(b, "state"), "ready") == 0);
-    if (order == 0 && number_of(a, "in_flight") != number_of(b, "in_flight")) {
-        return number_of(a, "in_flight") > number_of(b, "in_flight") ? -1 : 1;
+    const struct gv_report_worker *a = first;
+    const struct gv_report_worker *b = second;
+    int order = is_ready(a) - is_ready(b);
+    if (order == 0 && a->in_flight != b->in_flight) {
+        return a->in_flight > b->in_flight ? -1 : 1;
     }
-    return order != 0 ? order : strcmp(text_of(a, "url"), text_of(b, "url"));
+    return order != 0 ? order : strcmp(a->url, b->url);
 }
 
 /* The number of `workers` in each state. A new reference. */
-static json_t *count_states(const json_t *workers)
+static json_t *count_states(const struct gv_report_worker_list *workers)
 {
     json_t *counts = json_object();
-    for (size_t i = 0; i < json_array_size(workers); i++) {
-        const char *state = text_of(json_array_get(workers, i), "state");
-        json_object_set_new(counts, state, json_integer((json_int_t)number_of(counts, state) + 1));
+    GV_EACH (worker, *workers) {
+        json_object_set_new(counts, worker->state,
+                            json_integer((json_int_t)number_of(counts, worker->state) + 1));
     }
     return counts;
 }
 
-static void print_group(const struct context *context, const json_t *group)
+static void print_group(const struct context *context, struct gv_report_group *group)
 {
-    const json_t *workers = json_object_get(group, "workers");
-    size_t count = json_array_size(workers);
-    const json_t **sorted = calloc(count + 1, sizeof *sorted);
-    if (sorted == NULL) {
-        print_error("out of memory");
-        return;
+    if (group->workers.count > 0) {
+        qsort(group->workers.items, group->workers.count, sizeof *group->workers.items, by_urgency);
     }
-    for (size_t i = 0; i < count; i++) {
-        sorted[i] = json_array_get(workers, i);
-    }
-    qsort(sorted, count, sizeof *sorted, by_urgency);
-    static const char *const names[] = {"WORKER", TRAFFIC_TITLES, "#QUEUE", "#KV", "#WSET", NULL};
-    json_t *counts = count_states(workers);
+    json_t *counts = count_states(&group->workers);
     char part[80] = "";
     if (!context->wide && number_of(counts, "ready") > READY_ROWS) {
         snprintf(part, sizeof part,
@@ -154,51 +118,41 @@ static void print_group(const struct context *context, const json_t *group)
                  number_of(counts, "ready"));
     }
     struct table table;
-    table_init(&table, names);
-    for (size_t i = 0, ready_count = 0; i < count; i++) {
-        const char *state = text_of(sorted[i], "state");
-        bool is_ready = strcmp(state, "ready") == 0;
-        ready_count += is_ready;
-        if (!context->wide &&
-            (is_ready ? ready_count > READY_ROWS : number_of(counts, state) > FAULT_ROWS)) {
-            continue;
+    size_t ready_count = 0;
+    COLUMNS_INIT(&table, worker, nullptr);
+    GV_EACH (worker, group->workers) {
+        ready_count += is_ready(worker);
+        if (worker->engine != nullptr && worker->engine->stale) {
+            worker->engine = nullptr;
         }
-        table_text(&table, address_of(text_of(sorted[i], "url")));
-        add_traffic(&table, sorted[i]);
-        const json_t *engine = json_object_get(sorted[i], "engine");
-        engine = flag_of(engine, "stale") ? NULL : engine;
-        table_text(&table, figure(engine, "waiting", UNIT_AMOUNT).text);
-        table_text(&table, figure(engine, "token_usage", UNIT_SHARE).text);
-        table_text(&table, figure(sorted[i], "working_set_share", UNIT_SHARE).text);
+        if (context->wide || (is_ready(worker) ? ready_count <= READY_ROWS
+                                               : number_of(counts, worker->state) <= FAULT_ROWS)) {
+            COLUMNS_ADD(&table, worker, worker);
+        }
     }
     if (table.cell_count > 0) {
         print_line(stdout, "%s, %s pool%s",
-                   text_of(group, "model")[0] != '\0' ? text_of(group, "model") : "Model not known",
-                   text_of(group, "pool"), part);
+                   group->model[0] != '\0' ? group->model : "Model not known", group->pool, part);
     }
     json_decref(counts);
-    free(sorted);
     overview_print_table(context, &table);
 }
 
-static bool are_equal(const json_t *a, const json_t *b)
+static bool are_equal(const struct gv_report_request *a, const struct gv_report_request *b)
 {
-    static const char *const names[] = {"worker", "prefill", "model", "outcome", "rule"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (strcmp(text_of(a, names[i]), text_of(b, names[i])) != 0) {
-            return false;
-        }
-    }
-    return number_of(a, "status") == number_of(b, "status");
+    return strcmp(a->worker, b->worker) == 0 && strcmp(a->prefill, b->prefill) == 0 &&
+           strcmp(a->model, b->model) == 0 && strcmp(a->outcome, b->outcome) == 0 &&
+           strcmp(gv_or_empty(a->rule), gv_or_empty(b->rule)) == 0 && a->status == b->status;
 }
 
-/* How many requests the one at `at` stands for. 0: a newer one stands for it. */
-static uint64_t count_equal(const json_t *requests, size_t at)
+/* How many requests `request` stands for. 0: a newer one stands for it. */
+static uint64_t count_equal(const struct gv_report_request_list *requests,
+                            const struct gv_report_request *request)
 {
     uint64_t count = 0;
-    for (size_t i = 0; i < json_array_size(requests); i++) {
-        if (are_equal(json_array_get(requests, i), json_array_get(requests, at))) {
-            if (i < at) {
+    GV_EACH (other, *requests) {
+        if (are_equal(other, request)) {
+            if (other < request) {
                 return 0;
             }
             count += 1;
@@ -207,104 +161,101 @@ static uint64_t count_equal(const json_t *requests, size_t at)
     return count;
 }
 
-static void print_requests(const struct context *context, const char *title, const json_t *requests)
+static void print_requests(const struct context *context, const char *title,
+                           const struct gv_report_request_list *requests)
 {
     const char *const names[] = {title,   "#AGE",  "ANSWER", "RULE", "#BLOCKS-HELD",
                                  "#LOAD", "#TTFT", "#COUNT", NULL};
     struct table table;
     table_init(&table, names);
-    for (size_t i = 0, rows = 0;
-         i < json_array_size(requests) && (context->wide || rows < DECISION_ROWS); i++) {
-        uint64_t count = context->wide ? 1 : count_equal(requests, i);
+    for (size_t i = 0, rows = 0; i < requests->count && (context->wide || rows < DECISION_ROWS);
+         i++) {
+        const struct gv_report_request *request = &requests->items[i];
+        uint64_t count = context->wide ? 1 : count_equal(requests, request);
         if (count == 0) {
             continue;
         }
         rows += 1;
-        const json_t *request = json_array_get(requests, i);
-        const char *outcome = text_of(request, "outcome");
-        bool has_prefill = text_of(request, "prefill")[0] != '\0';
         char text[80];
-        table_text(&table, address_of(text_of(request, has_prefill ? "prefill" : "worker")));
-        table_age(&table, number_of(request, "age_ms") / 1000);
-        snprintf(text, sizeof text, "%" PRIu64 " %s", number_of(request, "status"),
-                 strcmp(outcome, "ok") == 0 ? "" : outcome);
+        table_text(&table,
+                   address_of(request->prefill[0] != '\0' ? request->prefill : request->worker));
+        table_text(&table, FIGURE(request, request, age_ms));
+        snprintf(text, sizeof text, "%" PRIu64 " %s", request->status,
+                 strcmp(request->outcome, "ok") == 0 ? "" : request->outcome);
         table_text(&table, text);
-        table_text(&table, text_of(request, "rule"));
-        snprintf(text, sizeof text, "%" PRIu64 "/%" PRIu64, number_of(request, "depth"),
-                 number_of(request, "blocks"));
-        table_text(&table, number_of(request, "blocks") > 0 ? text : "");
-        table_text(&table, figure(request, "load", UNIT_AMOUNT).text);
-        table_text(&table, figure(request, "first_token_ms", UNIT_MS).text);
+        table_text(&table, request->rule);
+        snprintf(text, sizeof text, "%" PRIu64 "/%" PRIu64, request->depth.value,
+                 request->blocks.value);
+        table_text(&table, request->blocks.value > 0 ? text : "");
+        table_text(&table, FIGURE(request, request, load));
+        table_text(&table, FIGURE(request, request, first_token_ms));
         table_number(&table, count);
     }
     overview_print_table(context, &table);
 }
 
 /* A node without figures is dead or was not reached. The alarms and the table name it. */
-static enum outcome outcome_of(const json_t *overview)
+static enum outcome outcome_of(const struct gv_report_overview *overview)
 {
-    bool is_healthy = strcmp(text_of(overview, "state"), "healthy") == 0;
-    enum outcome outcome = is_healthy ? OUTCOME_OK : OUTCOME_DEGRADED;
-    size_t at;
-    json_t *node;
-    json_array_foreach(json_object_get(overview, "nodes"), at, node)
-    {
-        outcome = json_object_get(node, "traffic") == NULL ? OUTCOME_PARTIAL : outcome;
+    enum outcome outcome = strcmp(overview->state, "healthy") == 0 ? OUTCOME_OK : OUTCOME_DEGRADED;
+    GV_EACH (node, overview->nodes) {
+        outcome = node->traffic == nullptr ? OUTCOME_PARTIAL : outcome;
     }
     return outcome;
+}
+
+static void print_all(const struct context *context, struct overview *overview, bool is_partial)
+{
+    const struct gv_report_overview *report = &overview->report;
+    print_summary(report);
+    char sessions[SESSION_COUNTS_BYTES];
+    if (overview_describe_sessions(&report->sessions, sessions) > 0) {
+        print_line(stdout, "%s", sessions);
+    }
+    overview_print_alarms(context, &report->alarms, false);
+    if (report->admission.note[0] != '\0') {
+        print_line(stdout, "%s", report->admission.note);
+    }
+    overview_print_faults(context, overview);
+    putchar('\n');
+    overview_print_models(context, report);
+    attainment_table_print(context, report);
+    GV_EACH (queue, report->admission.queues) {
+        print_queue(context, queue);
+    }
+    overflow_table_print(context, report);
+    overview_print_tenants(context, report);
+    struct table events;
+    overview_list_events(&events, &report->events, context->wide ? SIZE_MAX : EVENT_ROWS);
+    overview_print_table(context, &events);
+    print_nodes(context, &report->nodes);
+    GV_EACH (group, report->groups) {
+        print_group(context, group);
+    }
+    print_requests(context, "LAST SENT TO", &report->decisions);
+    print_requests(context, "LAST FAILED AT", &report->failures);
+    struct headline headline = overview_headline(&report->alarms, report->saturated);
+    print_line(stdout, "%s: %s%s",
+               strcmp(report->state, "down") == 0      ? "DOWN"
+               : strcmp(report->state, "healthy") != 0 ? "DEGRADED"
+               : is_partial                            ? "PARTIAL"
+                                                       : headline.word,
+               headline.text, report->summary);
 }
 
 enum outcome top_command(const struct context *context)
 {
     enum outcome outcome = OUTCOME_OK;
-    json_t *overview = ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome);
-    if (overview == NULL) {
-        return outcome;
+    struct overview overview;
+    overview_init(&overview, ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome));
+    if (overview.json != nullptr) {
+        outcome = outcome_of(&overview.report);
+        if (context->json) {
+            print_json(json_incref(overview.json));
+        } else {
+            print_all(context, &overview, outcome == OUTCOME_PARTIAL);
+        }
     }
-    outcome = outcome_of(overview);
-    if (context->json) {
-        print_json(overview);
-        return outcome;
-    }
-    const json_t *groups = json_object_get(overview, "groups");
-    const json_t *admission = json_object_get(overview, "admission");
-    const json_t *queues = json_object_get(admission, "queues");
-    print_summary(overview);
-    char sessions[SESSION_COUNTS_BYTES];
-    if (overview_describe_sessions(json_object_get(overview, "sessions"), sessions) > 0) {
-        print_line(stdout, "%s", sessions);
-    }
-    overview_print_alarms(context, json_object_get(overview, "alarms"), false);
-    if (text_of(admission, "note")[0] != '\0') {
-        print_line(stdout, "%s", text_of(admission, "note"));
-    }
-    overview_print_faults(context, overview);
-    putchar('\n');
-    overview_print_models(context, overview);
-    attainment_table_print(context, overview);
-    for (size_t i = 0; i < json_array_size(queues); i++) {
-        print_queue(context, json_array_get(queues, i));
-    }
-    overflow_table_print(context, overview);
-    overview_print_tenants(context, overview);
-    struct table events;
-    overview_list_events(&events, json_object_get(overview, "events"),
-                         context->wide ? SIZE_MAX : EVENT_ROWS);
-    overview_print_table(context, &events);
-    print_nodes(context, json_object_get(overview, "nodes"));
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        print_group(context, json_array_get(groups, i));
-    }
-    print_requests(context, "LAST SENT TO", json_object_get(overview, "decisions"));
-    print_requests(context, "LAST FAILED AT", json_object_get(overview, "failures"));
-    const char *state = text_of(overview, "state");
-    struct headline headline = overview_headline(overview);
-    print_line(stdout, "%s: %s%s",
-               strcmp(state, "down") == 0      ? "DOWN"
-               : strcmp(state, "healthy") != 0 ? "DEGRADED"
-               : outcome == OUTCOME_PARTIAL    ? "PARTIAL"
-                                               : headline.word,
-               headline.text, text_of(overview, "summary"));
-    json_decref(overview);
+    overview_deinit(&overview);
     return outcome;
 }

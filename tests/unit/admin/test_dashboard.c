@@ -5,6 +5,7 @@
 #include "admin/dashboard/alarms.h"
 #include "admin/dashboard/window.h"
 #include "grapevine/base/metric.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -34,11 +35,9 @@ static bool is_of_model(const void *model, const char *const *values)
 static int requests_at(struct gv_window *window, uint64_t now_ms)
 {
     gv_window_tick(window, 60000, now_ms);
-    json_t *json = gv_window_json(window, now_ms);
-    double seen = number(json_object_get(json_object_get(json, "workers"), "w"), "requests");
-    CU_ASSERT_EQUAL(number(json, "window_ms"),
-                    (double)(now_ms < 60000 ? now_ms : 50000 + now_ms % 10000));
-    json_decref(json);
+    struct gv_report_part report = gv_window_report(memory(), window, now_ms);
+    double seen = number(json_object_get(report.workers, "w"), "requests");
+    CU_ASSERT_EQUAL(report.window_ms, now_ms < 60000 ? now_ms : 50000 + now_ms % 10000);
     return (int)seen;
 }
 
@@ -94,11 +93,10 @@ static void percentiles_are_interpolated_in_their_bucket(void)
 {
     json_t *counts = json_pack("{s:i, s:i, s:i}", "100ms", 40, "200ms", 40, "longer", 20);
     struct gv_figures figures = gv_figures_decode(counts);
-    json_t *json = gv_figures_describe(&figures);
-    CU_ASSERT_DOUBLE_EQUAL(number(json, "first_token_p50_ms"), 125, 1e-9);
-    CU_ASSERT_DOUBLE_EQUAL(number(json, "first_token_p95_ms"), 600000, 1e-9);
-    CU_ASSERT_PTR_NULL(json_object_get(json, "hit_rate"));
-    json_decref(json);
+    struct gv_report_traffic traffic = gv_figures_describe(memory(), &figures);
+    CU_ASSERT_DOUBLE_EQUAL(traffic.first_token_p50_ms.value, 125, 1e-9);
+    CU_ASSERT_DOUBLE_EQUAL(traffic.first_token_p95_ms.value, 600000, 1e-9);
+    CU_ASSERT_FALSE(traffic.hit_rate.is_known);
     json_decref(counts);
 }
 
@@ -127,22 +125,20 @@ static const char *summary_of(const char *node, const char *first, const char *s
     struct gv_figures figures = {{[GV_FIGURE_REQUESTS] = 1000, [GV_FIGURE_FAILED] = failed}};
     json_t *json = json_pack("{s:[{s:s}], s:[{s:s, s:[{s:s}, {s:s}]}]}", "nodes", "state", node,
                              "groups", "model", "m", "workers", "state", first, "state", second);
-    size_t at;
-    json_t *alarm;
+    struct gv_report_overview overview = DECODED(overview, json);
     struct gv_symptoms symptoms;
-    json_t *report = json_pack("{s:o}", "counts", gv_figures_encode(&figures));
+    struct gv_report_part report =
+        DECODED(part, json_pack("{s:o, s:{s:{s:{s:i}}}}", "counts", gv_figures_encode(&figures),
+                                "causes", "service", "cut", "count", (int)failed));
     gv_symptoms_init(&symptoms);
-    gv_symptoms_add(&symptoms, report);
-    gv_alarms_summarize(json, &figures, &symptoms);
+    gv_symptoms_add(&symptoms, &report);
+    gv_alarms_summarize(memory(), &overview, json_object_get(json, "nodes"), &figures, &symptoms);
     gv_symptoms_deinit(&symptoms);
-    json_decref(report);
-    snprintf(text, sizeof text, "%s", json_string_value(json_object_get(json, "state")));
-    json_array_foreach(json_object_get(json, "alarms"), at, alarm)
-    {
-        snprintf(text + strlen(text), sizeof text - strlen(text), " %s:%g",
-                 json_string_value(json_object_get(alarm, "level")), number(alarm, "count"));
+    snprintf(text, sizeof text, "%s", overview.state);
+    GV_EACH (alarm, overview.alarms) {
+        snprintf(text + strlen(text), sizeof text - strlen(text), " %s:%d", alarm->level,
+                 (int)alarm->count);
     }
-    json_decref(json);
     return text;
 }
 

@@ -7,6 +7,7 @@
 #include "grapevine/base/prng.h"
 #include "grapevine/proxy/telemetry/wait_census.h"
 #include "proxy/telemetry/access_log.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #include <string.h>
@@ -44,7 +45,8 @@ static const char *judge(struct gv_access_record record, unsigned count, unsigne
         findings, causes, total,
         json_object_get(causes, "service") != NULL ? (double)count / total : 0);
     const json_t *found = json_object_iter_value(json_object_iter(findings));
-    CU_ASSERT_EQUAL(is_failing, gv_severity_of(found) == GV_SEVERITY_CRITICAL);
+    CU_ASSERT_EQUAL(is_failing,
+                    gv_severity_named(gv_json_text(found, "level")) == GV_SEVERITY_CRITICAL);
     text[0] = '\0';
     if (found != NULL) {
         (void)snprintf(text, sizeof text, "%s %s", gv_json_text(found, "level"),
@@ -112,23 +114,6 @@ static void a_key_that_is_passed_on_is_the_clients_fault_while_others_work(void)
     CU_ASSERT_STRING_EQUAL(judge(refused, 9, 10), "critical failures");
 }
 
-static void failures_at_older_nodes_count_under_no_newer_nodes_cause(void)
-{
-    json_t *older = json_pack("{s:{s:i}}", "counts", "failed", 500);
-    json_t *newer = json_pack("{s:{s:{s:{s:i}}}}", "causes", "service", "cut", "count", 1);
-    struct gv_symptoms sum;
-    gv_symptoms_init(&sum);
-    gv_symptoms_add(&sum, older);
-    gv_symptoms_add(&sum, newer);
-    CU_ASSERT(gv_findings_of_failures(sum.findings, sum.causes, 1000, 0.501));
-    CU_ASSERT_EQUAL(json_object_size(sum.findings), 1);
-    CU_ASSERT_PTR_NOT_NULL(
-        json_object_get(sum.findings, "Requests fail: older nodes do not say why"));
-    gv_symptoms_deinit(&sum);
-    json_decref(newer);
-    json_decref(older);
-}
-
 static void levels_change_at_their_shares_and_counts(void)
 {
     struct gv_access_record cut = record_of(200, GV_OUTCOME_CUT);
@@ -192,14 +177,12 @@ static void waiting_requests_raise_a_percentile_and_never_lower_it(void)
     const size_t ended = 150;
     for (size_t waiting = 0; waiting < GV_FINE_BOUND_COUNT; waiting++) {
         struct gv_token_times times = {{{0}}};
-        json_t *traffic = json_object();
+        struct gv_report_traffic traffic = {};
         times.of[GV_TOKEN_TIME_FIRST][ended] = 10;
         times.of[GV_TOKEN_TIME_WAITING][waiting] = 32;
-        gv_token_times_describe(&times, true, traffic);
+        gv_token_times_describe(&times, &traffic);
         double expected_ms = 1000 * gv_fine_bounds[waiting > ended ? waiting : ended];
-        CU_ASSERT_DOUBLE_EQUAL(gv_tally_get(traffic, "first_token_p50_ms"), expected_ms,
-                               expected_ms / 10);
-        json_decref(traffic);
+        CU_ASSERT_DOUBLE_EQUAL(traffic.first_token_p50_ms.value, expected_ms, expected_ms / 10);
     }
 }
 
@@ -213,13 +196,13 @@ static void a_few_changes_at_one_node_stand_for_those_at_all(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         int count = rows[i].changes;
         json_t *findings = json_object();
-        json_t *prefill = json_pack("{s:[{s:i, s:i, s:f, s:{s:i}}]}", "senders", "requests", count,
-                                    "prompt_tokens", 1000 * count, "waste_share", 0.9, "causes",
-                                    "changed_system", 950 * count);
-        gv_findings_extrapolate_prefill(prefill, rows[i].node_count);
-        gv_findings_of_prefill(findings, prefill);
+        struct gv_report_prefill prefill =
+            DECODED(prefill, json_pack("{s:[{s:i, s:i, s:f, s:{s:i}}]}", "senders", "requests",
+                                       count, "prompt_tokens", 1000 * count, "waste_share", 0.9,
+                                       "causes", "changed_system", 950 * count));
+        gv_findings_extrapolate_prefill(&prefill, rows[i].node_count);
+        gv_findings_of_prefill(findings, &prefill);
         CU_ASSERT_EQUAL(json_object_size(findings), rows[i].finding_count);
-        json_decref(prefill);
         json_decref(findings);
     }
 }
@@ -250,21 +233,17 @@ static void reports_of_any_shape_give_well_formed_findings(void)
         gv_prng_init(&prng, seed);
         gv_symptoms_init(&symptoms);
         for (unsigned node = 0; node < 3; node++) {
-            json_t *report = draw(&prng, 0);
-            gv_symptoms_add(&symptoms, report);
-            json_decref(report);
+            gv_symptoms_add(&symptoms, &DECODED(part, draw(&prng, 0)));
         }
-        json_t *overview = json_object();
-        gv_alarms_summarize(overview, &(struct gv_figures){{2, 1}}, &symptoms);
-        const json_t *alarms = json_object_get(overview, "alarms");
-        GV_ASSERT_THAT(json_array_size(alarms), >=, 1);
-        for (size_t i = 0; i < json_array_size(alarms); i++) {
-            const char *text = gv_json_text(json_array_get(alarms, i), "text");
+        struct gv_report_overview overview = {};
+        gv_alarms_summarize(memory(), &overview, nullptr, &(struct gv_figures){{2, 1}}, &symptoms);
+        GV_ASSERT_THAT(overview.alarms.count, >=, 1);
+        GV_EACH (alarm, overview.alarms) {
+            const char *text = alarm->text;
             CU_ASSERT_NOT_EQUAL(text[0], '\0');
             GV_ASSERT_LACKS(text, "nan%");
             GV_ASSERT_LACKS(text, "inf%");
         }
-        json_decref(overview);
         gv_symptoms_deinit(&symptoms);
     }
 }
@@ -272,7 +251,6 @@ static void reports_of_any_shape_give_well_formed_findings(void)
 GV_SUITE("admin/findings", GV_CASE(the_fault_follows_the_outcome_in_every_api),
          GV_CASE(every_error_of_a_node_is_a_finding_and_only_5xx_fails_the_cluster),
          GV_CASE(a_key_that_is_passed_on_is_the_clients_fault_while_others_work),
-         GV_CASE(failures_at_older_nodes_count_under_no_newer_nodes_cause),
          GV_CASE(a_few_changes_at_one_node_stand_for_those_at_all),
          GV_CASE(levels_change_at_their_shares_and_counts),
          GV_CASE(failures_beyond_the_limits_count_without_names),

@@ -3,6 +3,7 @@
  */
 #include "admin/dashboard/events.h"
 #include "admin/dashboard/history.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -22,21 +23,29 @@ static json_t *node(uint64_t from_ms, uint64_t to_ms)
     history.count = 0;
     for (uint64_t at_ms = NOW_MS - from_ms; at_ms <= NOW_MS - to_ms; at_ms += 997) {
         struct gv_history_point point = {
-            .at_ms = at_ms, .window_ms = 60000, .counts = {{600}}, .levels = {2, 7, 0, -1}};
+            .at_ms = at_ms,
+            .window_ms = 60000,
+            .counts = {{600}},
+            .levels = {.waiting = gv_known_number(2), .in_flight = gv_known_number(7)}};
         if (gv_history_is_due(&history, STEP_MS, at_ms)) {
             gv_history_add(&history, &point);
         }
     }
-    return gv_history_encode(&history, NOW_MS);
+    struct gv_report_node_point_list points = gv_history_report(memory(), &history, NOW_MS);
+    return GV_REPORT_ENCODE_LIST(memory(), node_point, &points);
 }
 
 static json_t *merged(json_t *nodes)
 {
-    json_t *history = gv_history_merge(nodes, STEP_MS);
-    json_t *points = json_incref(json_object_get(history, "points"));
-    json_decref(history);
-    json_decref(nodes);
-    return points;
+    struct gv_report_part_list reports = reports_with("history", nodes);
+    return GV_REPORT_ENCODE_LIST(memory(), point,
+                                 &gv_history_merge(memory(), &reports, STEP_MS)->points);
+}
+
+static json_t *events_json(const struct gv_events *events, uint64_t now_ms)
+{
+    struct gv_report_event_list list = gv_events_report(memory(), events, now_ms);
+    return GV_REPORT_ENCODE_LIST(memory(), event, &list);
 }
 
 static void nodes_add_up_without_dips_whenever_they_take_their_points(void)
@@ -88,7 +97,7 @@ static void like_events_are_one_entry_while_they_are_close(void)
     step(&events, 251, GV_EVENTS_LIKE_MS + 1);
     step(&events, 251, 40000);
     step(&events, 0, 50000);
-    json_t *list = gv_events_json(&events, 60000);
+    json_t *list = events_json(&events, 60000);
     CU_ASSERT_EQUAL(json_array_size(list), 3);
     CU_ASSERT_DOUBLE_EQUAL(number(list, 0, "count"), 251, 0);
     CU_ASSERT_DOUBLE_EQUAL(number(list, 1, "count"), 1, 0);
@@ -105,7 +114,7 @@ static void the_oldest_events_are_dropped(void)
     for (unsigned i = 1; i <= GV_EVENTS_MAX + 1; i++) {
         step(&events, i % 2, i);
     }
-    json_t *list = gv_events_json(&events, GV_EVENTS_MAX + 1);
+    json_t *list = events_json(&events, GV_EVENTS_MAX + 1);
     CU_ASSERT_EQUAL(json_array_size(list), GV_EVENTS_MAX);
     CU_ASSERT_DOUBLE_EQUAL(number(list, 0, "age_ms"), 0, 0);
     json_decref(list);

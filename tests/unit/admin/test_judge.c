@@ -1,5 +1,6 @@
 /* test_judge.c - the overview, `status` and `doctor` get the same findings from the judge. */
 #include "grapevine/verdict/judge.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #define NODES_MAX 7
@@ -58,6 +59,13 @@ static json_t *overview_of(struct scene scene)
     return json_pack("{s:o}", "nodes", nodes);
 }
 
+static bool are_equal(const struct gv_report_finding_list *a,
+                      const struct gv_report_finding_list *b)
+{
+    return json_equal(gv_report_keep(memory(), GV_REPORT_ENCODE_LIST(memory(), finding, a)),
+                      gv_report_keep(memory(), GV_REPORT_ENCODE_LIST(memory(), finding, b)));
+}
+
 /* All views begin with the finding `id`, whose culprit contains `before`, `name` and `after`. */
 static void expect(struct scene scene, enum gv_finding_id id, const char *before, const char *name,
                    const char *after)
@@ -65,23 +73,20 @@ static void expect(struct scene scene, enum gv_finding_id id, const char *before
     char culprit[100];
     (void)snprintf(culprit, sizeof culprit, "%s%s%s", before, name, after);
     bool is_fault = gv_catalogue[id].impact == GV_IMPACT_FAULT;
-    json_t *overview = overview_of(scene);
+    json_t *json = overview_of(scene);
+    struct gv_report_overview overview = DECODED(overview, json);
     struct gv_judge judge;
-    gv_judge_init(&judge, json_object(), json_object_get(overview, "nodes"));
-    gv_judge_conclude(&judge, false, overview);
-    json_t *list = gv_judge_list(&judge, overview);
-    json_t *complaint = gv_judge_complaint(&judge, overview, 1, 0, 1);
-    CU_ASSERT(json_equal(list, json_object_get(overview, "alarms")));
-    CU_ASSERT_EQUAL(json_array_size(list), is_fault && scene.old != 0 ? 2 : 1);
-    CU_ASSERT(gv_json_is(json_array_get(list, 0), "kind", gv_catalogue[id].kind));
-    GV_ASSERT_CONTAINS(gv_json_text(json_array_get(list, 0), "culprit"), culprit);
+    gv_judge_init(&judge, json_object(), json_object_get(json, "nodes"));
+    gv_judge_conclude(memory(), &judge, false, &overview);
+    struct gv_report_finding_list list = gv_judge_list(memory(), &judge, &overview);
+    CU_ASSERT(are_equal(&list, &overview.alarms));
+    CU_ASSERT_EQUAL_FATAL(list.count, is_fault && scene.old != 0 ? 2 : 1);
+    CU_ASSERT_STRING_EQUAL(list.items[0].kind, gv_catalogue[id].kind);
+    GV_ASSERT_CONTAINS(gv_or_empty(list.items[0].culprit), culprit);
     CU_ASSERT(gv_json_is(json_array_get(judge.observations, 0), "check", gv_catalogue[id].check));
-    CU_ASSERT(gv_json_is(overview, "state", is_fault ? "degraded" : "healthy"));
-    CU_ASSERT_EQUAL(complaint != NULL, is_fault);
-    json_decref(complaint);
-    json_decref(list);
+    CU_ASSERT_STRING_EQUAL(overview.state, is_fault ? "degraded" : "healthy");
+    CU_ASSERT_EQUAL(gv_judge_complaint(memory(), &judge, &overview, 1, 0, 1)[0] != '\0', is_fault);
     gv_judge_deinit(&judge);
-    json_decref(overview);
 }
 
 static void the_odd_node_is_named_in_clusters_of_any_size(void)
@@ -154,30 +159,30 @@ static void the_remedy_of_links_has_their_ports_and_the_node_that_all_share(void
 /* A node finds `id`, and `status` has found nothing by itself. */
 static void check_row(enum gv_finding_id id)
 {
-    json_t *overview = overview_of((struct scene){.count = 3});
+    json_t *json = overview_of((struct scene){.count = 3});
+    struct gv_report_overview overview = DECODED(overview, json);
     json_t *seen = json_pack("[o]", gv_observation_new(id, "w", ""));
     const json_t *doctor = json_array_get(seen, 0);
     struct gv_judge node;
     struct gv_judge status;
-    gv_judge_init(&node, json_object(), json_object_get(overview, "nodes"));
-    gv_judge_init(&status, json_object(), json_object_get(overview, "nodes"));
+    gv_judge_init(&node, json_object(), json_object_get(json, "nodes"));
+    gv_judge_init(&status, json_object(), json_object_get(json, "nodes"));
     gv_findings_add_observed(node.findings, id, "Worker", seen);
-    gv_judge_conclude(&node, false, overview);
-    json_t *list = gv_judge_list(&status, overview);
-    const json_t *shown = json_array_get(json_object_get(overview, "alarms"), 0);
+    gv_judge_conclude(memory(), &node, false, &overview);
+    struct gv_report_finding_list list = gv_judge_list(memory(), &status, &overview);
+    CU_ASSERT_EQUAL_FATAL(overview.alarms.count, 1);
+    const struct gv_report_finding *shown = overview.alarms.items;
     /* What a node could not compare, `status` has compared. */
-    CU_ASSERT_EQUAL(json_equal(json_array_get(list, 0), shown), id != GV_FINDING_NOT_COMPARED);
-    CU_ASSERT_EQUAL(gv_json_is(overview, "state", "degraded"),
+    CU_ASSERT_EQUAL(are_equal(&list, &overview.alarms), id != GV_FINDING_NOT_COMPARED);
+    CU_ASSERT_EQUAL(strcmp(overview.state, "degraded") == 0,
                     gv_catalogue[id].impact <= GV_IMPACT_FAULT);
-    GV_ASSERT_CONTAINS(gv_json_text(doctor, "problem"), gv_json_text(shown, "title"));
-    GV_ASSERT_CONTAINS(gv_json_text(shown, "remedy"), gv_json_text(doctor, "remedy"));
-    CU_ASSERT(gv_json_is(shown, "evidence", gv_json_text(doctor, "lost")));
-    CU_ASSERT(gv_json_is(shown, "culprit", "Worker w."));
-    json_decref(list);
+    GV_ASSERT_CONTAINS(gv_json_text(doctor, "problem"), shown->title);
+    GV_ASSERT_CONTAINS(shown->remedy, gv_json_text(doctor, "remedy"));
+    CU_ASSERT_STRING_EQUAL(shown->evidence, gv_json_text(doctor, "lost"));
+    CU_ASSERT_STRING_EQUAL(shown->culprit, "Worker w.");
     gv_judge_deinit(&status);
     gv_judge_deinit(&node);
     json_decref(seen);
-    json_decref(overview);
 }
 
 static void the_views_agree_on_every_finding_of_the_catalogue(void)

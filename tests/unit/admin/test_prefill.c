@@ -5,6 +5,7 @@
 #include "admin/prefill/prefill_findings.h"
 #include "admin/prefill/prefill_report.h"
 #include "grapevine/base/metric.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -23,13 +24,19 @@ static void add(const char *tenant, uint64_t cached, uint64_t changed, uint64_t 
     gv_prefill_totals_add(&sender, &attribution, (struct gv_prefill_labels){"m", SERIES}, now_ms);
 }
 
+/* `parts` is moved. */
+static json_t *add_up(json_t *parts, uint32_t window_s)
+{
+    struct gv_report_part_list reports = reports_with("prefill", parts);
+    struct gv_report_prefill prefill =
+        gv_prefill_describe(memory(), &reports, &(struct gv_prefill_query){.window_s = window_s});
+    return GV_REPORT_ENCODE(memory(), prefill, &prefill);
+}
+
 static json_t *describe(uint32_t window_s, uint64_t now_ms)
 {
     const struct gv_prefill_query query = {.window_s = window_s};
-    json_t *reports = json_pack("[o]", gv_prefill_report(&query, now_ms));
-    json_t *json = gv_prefill_describe(reports, &query);
-    json_decref(reports);
-    return json;
+    return add_up(json_pack("[o]", gv_prefill_report(&query, now_ms)), window_s);
 }
 
 static json_t *member(const json_t *json, const char *list, size_t index, const char *name)
@@ -47,11 +54,8 @@ static json_int_t requests_within(uint32_t window_s, uint64_t now_ms)
 
 static bool is_worst(const char *name, uint64_t now_ms)
 {
-    json_t *json = gv_prefill_local(now_ms);
-    const char *worst = json_string_value(member(json, "senders", 0, "name"));
-    bool is_it = worst != NULL && strcmp(worst, name) == 0;
-    json_decref(json);
-    return is_it;
+    struct gv_report_prefill_sender_list senders = gv_prefill_local(memory(), now_ms).senders;
+    return senders.count > 0 && strcmp(senders.items[0].name, name) == 0;
 }
 
 static void each_window_has_the_requests_of_its_length(void)
@@ -75,7 +79,7 @@ static void only_repeated_changes_that_matter_are_wasteful(void)
         add("wasteful", 0, 1400, 2 * DAY_MS);
         add("small", 0, 100, 2 * DAY_MS);
     }
-    json_t *json = gv_prefill_local(2 * DAY_MS);
+    json_t *json = describe(0, 2 * DAY_MS);
     for (size_t i = 0; i < 4; i++) {
         CU_ASSERT_PTR_EQUAL(member(json, "senders", i, "is_wasteful"), json_boolean(i == 2));
     }
@@ -128,12 +132,11 @@ static void reports_add_up_whatever_else_they_have(void)
         "{\"models\": {\"m\": [2, 1e300, \"x\"]}, \"senders\": {\"a\\nb\\nc\\nd\\ne\\nf\": [-1]}},"
         "{\"models\": {\"m\": [3, 40]}}]",
         0, NULL);
-    json_t *json = gv_prefill_describe(reports, &(struct gv_prefill_query){.window_s = 0});
+    json_t *json = add_up(reports, 0);
     CU_ASSERT_EQUAL(json_integer_value(member(json, "models", 0, "requests")), 5);
     CU_ASSERT_EQUAL(json_integer_value(member(json, "models", 0, "prompt_tokens")), 40);
     CU_ASSERT(json_is_false(member(json, "senders", 1, "is_wasteful")));
     json_decref(json);
-    json_decref(reports);
 }
 
 GV_SUITE("admin/prefill", GV_CASE(each_window_has_the_requests_of_its_length),

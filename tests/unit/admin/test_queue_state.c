@@ -1,9 +1,9 @@
 /* What the admin API and the metrics say of waiting requests, and how the overview adds them up. */
 #include "admin/api/queue_state.h"
-#include "admin/dashboard/waiting_tenants.h"
 #include "fixture.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/admission/queues.h"
+#include "reports.h"
 
 #define KEY "regular::m"
 
@@ -24,7 +24,8 @@ static void end(void)
 /* The handlers are called on this thread, and nobody asks the admin port. */
 static bool state_says(const char *text)
 {
-    json_t *json = gv_queue_state_json(&fixture.shared);
+    struct gv_report_admission admission = gv_queue_state_report(memory(), &fixture.shared);
+    json_t *json = GV_REPORT_ENCODE(memory(), admission, &admission);
     size_t len = json_dumpb(json, fixture.words, sizeof fixture.words - 1, JSON_COMPACT);
     GV_ASSERT_THAT_FATAL(len, >, 0);
     GV_ASSERT_THAT_FATAL(len, <, sizeof fixture.words);
@@ -77,8 +78,6 @@ static void the_state_says_why_nothing_waits(void)
                     GV_OK);
     CU_ASSERT(state_says("\"state\":\"unsized\""));
     CU_ASSERT_EQUAL(series_of("gv_worker_working_set_ratio"), 0);
-    gv_queues_suspend(fixture.shared.queues, true);
-    CU_ASSERT(state_says("\"state\":\"suspended\""));
     end();
 }
 
@@ -123,24 +122,26 @@ static void tenants_of_all_reports_are_added_up_whatever_they_hold(void)
         "{\"tenant\":\"a\",\"class\":\"bulk\",\"waiting\":3,\"longest_wait_ms\":4},"
         "{\"tenant\":\"a\",\"class\":\"bulk\",\"waiting\":-1,\"served_tokens\":\"x\"}]}]}",
         "{\"queues\":1}", "[]"};
-    json_t *sums = json_object();
+    json_t *parts = json_array();
     for (size_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
-        json_t *report = json_loads(reports[i], 0, NULL);
-        gv_waiting_tenants_add(sums, report);
-        json_decref(report);
+        json_array_append_new(parts, json_loads(reports[i], 0, NULL));
     }
-    json_t *admission = json_pack("{s:[{s:s}]}", "queues", "key", "k");
-    json_t *expected = json_loads(
-        "{\"queues\":[{\"key\":\"k\",\"tenants\":[{\"tenant\":\"a\",\"class\":\"system\","
-        "\"weight\":2.0,\"waiting\":1,\"longest_wait_ms\":0,\"served_tokens\":0},"
-        "{\"tenant\":\"a\",\"class\":\"bulk\",\"weight\":0.0,\"waiting\":5,"
-        "\"longest_wait_ms\":9,\"served_tokens\":0}]}]}",
-        0, NULL);
-    gv_waiting_tenants_set(admission, sums);
-    CU_ASSERT(json_equal(admission, expected));
+    struct gv_report_part_list list = reports_with("admission", parts);
+    struct gv_report_part sum = GV_REPORT_MERGE(memory(), part, &list);
+    struct gv_report_admission admission =
+        DECODED(admission, json_pack("{s:[{s:s}]}", "queues", "key", "k"));
+    json_t *expected =
+        json_loads("[{\"tenant\":\"a\",\"class\":\"system\","
+                   "\"weight\":2.0,\"waiting\":1,\"longest_wait_ms\":0,\"served_tokens\":0},"
+                   "{\"tenant\":\"a\",\"class\":\"bulk\",\"weight\":0.0,\"waiting\":5,"
+                   "\"longest_wait_ms\":9,\"served_tokens\":0}]",
+                   0, NULL);
+    gv_queue_state_take_tenants(memory(), &admission, &sum.admission);
+    json_t *tenants =
+        GV_REPORT_ENCODE_LIST(memory(), waiting_tenant, &admission.queues.items[0].tenants);
+    CU_ASSERT(json_equal(tenants, expected));
+    json_decref(tenants);
     json_decref(expected);
-    json_decref(admission);
-    json_decref(sums);
 }
 
 GV_SUITE("admin/queue_state", GV_CASE(the_state_says_why_nothing_waits),

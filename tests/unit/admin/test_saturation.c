@@ -2,8 +2,8 @@
  * test_saturation.c - when a model counts as saturated, and for which cause.
  */
 #include "admin/dashboard/saturation.h"
-#include "admin/json_input.h"
 #include "grapevine/base/prng.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #include <string.h>
@@ -81,7 +81,8 @@ static void bursts_and_lulls_change_nothing(void)
     CU_ASSERT_EQUAL(hold(&run, queue_of(0), GV_SATURATION_END_MS - 1), GV_SATURATION_QUEUE);
     CU_ASSERT_EQUAL(hold(&run, queue_of(10), 60000), GV_SATURATION_QUEUE);
     CU_ASSERT_EQUAL(hold(&run, queue_of(9), GV_SATURATION_END_MS), GV_SATURATION_NONE);
-    CU_ASSERT_PTR_NULL(gv_saturation_json(&run.state, (struct gv_engine_counts){0}, run.now_ms));
+    CU_ASSERT_PTR_NULL(gv_saturation_describe(memory(), &run.state, "k",
+                                              (struct gv_engine_counts){0}, run.now_ms));
 }
 
 static void a_queue_that_is_served_quickly_is_no_saturation(void)
@@ -155,11 +156,11 @@ static void the_remedy_is_what_the_gauge_lacks(void)
     struct run run = {.now_ms = 7000};
     (void)hold(&run, queue_of(112), 9000);
     for (uint32_t i = 0; i < 4; i++) {
-        json_t *json = gv_saturation_json(
-            &run.state, (struct gv_engine_counts){.needed = i + 1, .ready = 2}, run.now_ms);
-        CU_ASSERT_STRING_EQUAL(gv_json_text(json, "remedy"), remedies[i]);
-        CU_ASSERT_EQUAL(json_integer_value(json_object_get(json, "since_ms")), 10000);
-        json_decref(json);
+        const struct gv_report_saturation *shown = gv_saturation_describe(
+            memory(), &run.state, "k", (struct gv_engine_counts){.needed = i + 1, .ready = 2},
+            run.now_ms);
+        CU_ASSERT_STRING_EQUAL(shown->remedy, remedies[i]);
+        CU_ASSERT_EQUAL(shown->since_ms, 10000);
     }
 }
 
@@ -167,12 +168,10 @@ static void a_cache_in_host_memory_comes_with_its_size_and_flags(void)
 {
     const struct gv_saturation state = {.cause = GV_SATURATION_KV_MEMORY};
     const struct gv_engine_counts engines = {.needed = 5, .ready = 2, .host_cache_tokens = 249500};
-    json_t *json = gv_saturation_json(&state, engines, 0);
-    CU_ASSERT_STRING_EQUAL(gv_json_text(json, "remedy"),
+    CU_ASSERT_STRING_EQUAL(gv_saturation_describe(memory(), &state, "k", engines, 0)->remedy,
                            "Give each engine a cache in host memory of 250k tokens, about 3 times "
                            "its KV memory (SGLang: --enable-hierarchical-cache --hicache-ratio 3; "
                            "vLLM: --kv-offloading-size, in GiB), or add 3 engines to the 2.");
-    json_decref(json);
 }
 
 GV_SUITE("admin/saturation", GV_CASE(each_cause_is_named_only_while_requests_wait),

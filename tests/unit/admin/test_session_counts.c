@@ -1,5 +1,6 @@
 /* test_session_counts.c - the overview counts each session once, from the reports of all nodes. */
 #include "admin/sessions/session_counts.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #define WALL_MS UINT64_C(1800000000000)
@@ -17,7 +18,8 @@ static json_t *report_of(enum gv_session_state state, uint64_t age_ms, uint64_t 
     struct gv_logged_turn *open = NULL;
     CU_ASSERT_EQUAL_FATAL(gv_turn_log_new(1, 1, &log), GV_OK);
     gv_turn_log_put(log, &turn, texts, &open);
-    json_t *report = gv_session_counts_report(log, (struct gv_session_clock){now_ms, WALL_MS});
+    json_t *report = json_string(
+        gv_session_counts_report(memory(), log, (struct gv_session_clock){now_ms, WALL_MS}));
     gv_turn_log_put(log, NULL, NULL, &open);
     gv_turn_log_free(log);
     return report;
@@ -26,14 +28,15 @@ static json_t *report_of(enum gv_session_state state, uint64_t age_ms, uint64_t 
 /* `reports` is freed. With ENDED, no session must be counted. */
 static void expect_one(json_t *reports, enum gv_session_state wanted, json_int_t node_count)
 {
-    json_t *counts = gv_session_counts_describe(reports);
+    struct gv_report_part_list list = reports_with("sessions", reports);
+    struct gv_report_session_counts described = gv_session_counts_describe(memory(), &list);
+    json_t *counts = GV_REPORT_ENCODE(memory(), session_counts, &described);
     for (enum gv_session_state state = 0; state < GV_SESSION_ENDED; state++) {
         const json_t *count = json_object_get(counts, gv_session_state_name(state));
         CU_ASSERT_EQUAL(json_integer_value(count), state == wanted);
     }
     CU_ASSERT_EQUAL(json_integer_value(json_object_get(counts, "node_count")), node_count);
     json_decref(counts);
-    json_decref(reports);
 }
 
 static void a_turn_in_flight_gives_the_state_and_otherwise_the_newer_turn(void)

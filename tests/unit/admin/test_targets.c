@@ -3,6 +3,7 @@
 #include "admin/verdict/findings.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/proxy/telemetry/attainment.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #include <string.h>
@@ -27,29 +28,29 @@ static void add(const char *tenant, unsigned count, struct gv_ttft_reading readi
     }
 }
 
-static json_t *take(void)
+static struct gv_report_attainment_list take(void)
 {
-    json_t *tally = json_object();
+    json_t *tally = gv_report_keep(memory(), json_object());
     gv_targets_take(tally);
-    json_t *attainment = gv_targets_describe(tally, &config, NULL);
-    json_decref(tally);
-    return attainment;
+    struct gv_report_source_targets_list sums = gv_targets_report(memory(), tally);
+    return gv_targets_describe(memory(), &sums, &config, NULL);
 }
 
-/* All sentences of the finding about the requests so far; "" without one. `estimate` is moved. */
-static const char *judge(json_t *estimate)
+/* All sentences of the finding about the requests so far; "" without one. */
+static const char *judge(const struct gv_report_ttft_estimate *estimate)
 {
     static char text[2000];
-    json_t *attainment = take();
+    struct gv_report_attainment_list attainment = take();
     json_t *findings = json_object();
-    json_object_set_new(json_array_get(attainment, 0), "estimate", estimate);
-    gv_findings_of_targets(findings, attainment);
+    GV_EACH (model, attainment) {
+        model->estimate = estimate;
+    }
+    gv_findings_of_targets(findings, &attainment);
     const json_t *found = json_object_iter_value(json_object_iter(findings));
     (void)snprintf(text, sizeof text, "%s%s%s%s", gv_json_text(found, "title"),
                    gv_json_text(found, "evidence"), gv_json_text(found, "culprit"),
                    gv_json_text(found, "remedy"));
     json_decref(findings);
-    json_decref(attainment);
     return text;
 }
 
@@ -100,10 +101,14 @@ static void misses_of_a_small_tenant_are_found(void)
     GV_ASSERT_CONTAINS(judge(NULL), "100.0% of the requests of tenant small\\");
 }
 
-static json_t *estimate_of(int target_engines)
+static const struct gv_report_ttft_estimate *estimate_of(uint64_t target_engines)
 {
-    return json_pack("{s:s, s:i, s:i, s:i, s:i}", "pool", "regular", "target_ms", 2000,
-                     "attainable_ms", 7420, "ready_engines", 4, "target_engines", target_engines);
+    const struct gv_report_ttft_estimate estimate = {.pool = "regular",
+                                                     .target_ms = 2000,
+                                                     .attainable_ms = 7420,
+                                                     .ready_engines = 4,
+                                                     .target_engines = target_engines};
+    return GV_REPORT_COPY(memory(), &estimate);
 }
 
 static void remedy_follows_the_cause(void)
@@ -129,15 +134,12 @@ static void report_of_another_node_may_have_any_shape(void)
     json_t *report =
         json_pack("{s:i, s:{s:i, s:{s:s}, s:{s:{s:i, s:i}, s:[]}}}", "client", 1, "operator", "a",
                   1, "b", "", "x", "c", "", "met", 3, "missed", -9, "t");
-    json_t *sum = json_object();
-    gv_tally_add(sum, NULL);
-    gv_tally_add(sum, report);
-    json_t *attainment = gv_targets_describe(sum, &config, NULL);
-    CU_ASSERT_EQUAL(json_array_size(attainment), 1);
-    CU_ASSERT_EQUAL(gv_tally_get(json_array_get(attainment, 0), "requests"), 3);
-    json_decref(attainment);
-    json_decref(sum);
-    json_decref(report);
+    struct gv_report_part_list reports = reports_with("attainment", json_pack("[n, o]", report));
+    struct gv_report_part sum = GV_REPORT_MERGE(memory(), part, &reports);
+    struct gv_report_attainment_list attainment =
+        gv_targets_describe(memory(), &sum.attainment, &config, NULL);
+    CU_ASSERT_EQUAL_FATAL(attainment.count, 1);
+    CU_ASSERT_EQUAL(attainment.items[0].figures.requests, 3);
 }
 
 static void add_tenants(unsigned count)
@@ -155,14 +157,12 @@ static void tenants_with_the_most_misses_are_listed_and_all_count_in_the_total(v
                                       4 * GV_TALLY_MEMBERS_MAX};
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
         add_tenants(counts[i]);
-        json_t *attainment = take();
-        const json_t *tenants = json_object_get(json_array_get(attainment, 0), "tenants");
-        CU_ASSERT_EQUAL(gv_tally_get(json_array_get(attainment, 0), "requests"), counts[i]);
-        CU_ASSERT_EQUAL(json_array_size(tenants), GV_TARGETS_TENANTS_SHOWN);
+        const struct gv_report_attainment *model = take().items;
+        CU_ASSERT_EQUAL(model->figures.requests, counts[i]);
+        CU_ASSERT_EQUAL(model->tenants.count, GV_TARGETS_TENANTS_SHOWN);
         if (counts[i] < GV_TALLY_MEMBERS_MAX) {
-            CU_ASSERT(gv_json_is(json_array_get(tenants, 0), "tenant", "t0"));
+            CU_ASSERT_STRING_EQUAL(model->tenants.items[0].tenant, "t0");
         }
-        json_decref(attainment);
     }
 }
 

@@ -4,6 +4,7 @@
 #include "admin/dashboard/token_times.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/base/prng.h"
+#include "reports.h"
 #include "support/suite.h"
 
 #include <math.h>
@@ -23,10 +24,9 @@ static int ascending(const void *a, const void *b)
     return (*(const double *)a > *(const double *)b) - (*(const double *)a < *(const double *)b);
 }
 
-static void check(const json_t *traffic, const char *name, double seconds)
+static void check(struct gv_maybe_number ms, double seconds)
 {
-    CU_ASSERT_DOUBLE_EQUAL(json_number_value(json_object_get(traffic, name)), 1000 * seconds,
-                           100 * seconds);
+    CU_ASSERT_DOUBLE_EQUAL(ms.value, 1000 * seconds, 100 * seconds);
 }
 
 static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
@@ -49,13 +49,15 @@ static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
         gv_token_times_read(&counts, kind, gv_metric_get(&family, &kind));
         gv_token_times_add(&counts, &before, -1);
         json_t *report = gv_token_times_encode(&counts);
-        json_t *traffic = json_object();
+        struct gv_report_traffic traffic = {};
         gv_token_times_add_encoded(&sum, report, 1.0 / 60);
-        gv_token_times_describe(&sum, true, traffic);
-        check(traffic, seed % 2 == 0 ? "first_token_p50_ms" : "between_tokens_p50_ms", values[250]);
-        check(traffic, seed % 2 == 0 ? "first_token_p95_ms" : "between_tokens_p95_ms", values[475]);
-        CU_ASSERT_EQUAL(json_object_size(traffic), 2);
-        json_decref(traffic);
+        gv_token_times_describe(&sum, &traffic);
+        check(seed % 2 == 0 ? traffic.first_token_p50_ms : traffic.between_tokens_p50_ms,
+              values[250]);
+        check(seed % 2 == 0 ? traffic.first_token_p95_ms : traffic.between_tokens_p95_ms,
+              values[475]);
+        CU_ASSERT_NOT_EQUAL(traffic.first_token_p50_ms.is_known,
+                            traffic.between_tokens_p50_ms.is_known);
         json_decref(report);
     }
 }
@@ -68,17 +70,16 @@ static void the_wait_of_the_queued_is_shown_once_they_are_the_majority(void)
     for (int queued = 0; queued <= 56; queued++) {
         for (int at_engines = 0; at_engines <= queued; at_engines += 7) {
             int in_flight = 56 - queued + at_engines;
-            json_t *overview = json_pack(
-                "{s:[{s:i}], s:[{s:s, s:i, s:[{s:i}]}, {s:[{s:i}]}]}", "nodes", "queued",
-                queued - at_engines, "groups", "pool", "prefill", "engine_waiting", at_engines,
-                "workers", "in_flight", at_engines, "workers", "in_flight", in_flight);
+            struct gv_report_overview overview = DECODED(
+                overview, json_pack("{s:[{s:i}], s:[{s:s, s:i, s:[{s:i}]}, {s:[{s:i}]}]}", "nodes",
+                                    "queued", queued - at_engines, "groups", "pool", "prefill",
+                                    "engine_waiting", at_engines, "workers", "in_flight",
+                                    at_engines, "workers", "in_flight", in_flight));
             times.of[GV_TOKEN_TIME_WAITING][150] = queued;
-            gv_token_times_describe_majority(&times, overview);
-            const json_t *shown = json_object_get(json_object_get(overview, "most_wait"), "p50_ms");
-            CU_ASSERT_DOUBLE_EQUAL(json_number_value(shown),
+            gv_token_times_describe_majority(memory(), &times, &overview);
+            CU_ASSERT_DOUBLE_EQUAL(overview.most_wait != nullptr ? overview.most_wait->p50_ms : 0,
                                    queued > 28 ? 1000 * gv_fine_bounds[150] : 0,
                                    100 * gv_fine_bounds[150]);
-            json_decref(overview);
         }
     }
 }

@@ -79,7 +79,9 @@ def section(title: str, operation: Json, common: set[str]) -> str:
 
 
 def preface(api: Json) -> str:
-    text = heading("Admin API", "`src/admin/routes.c` and `tools/generators/admin/`")
+    text = heading(
+        "Admin API", "`src/admin/routes.c`, `include/grapevine/report/records/` and `tools/generators/admin/`"
+    )
     text += "".join(map(paragraph, api["info"]["description"].split("\n\n")))
     text += paragraph(
         """[openapi.json](openapi.json) has the same as OpenAPI 3.1, and a node serves it at

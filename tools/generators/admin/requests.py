@@ -1,9 +1,9 @@
 """The routes that tell what happens to requests: models and their names, routing, queues and usage."""
 
+from . import reports
 from .notation import (
     Json,
     Maybe,
-    Members,
     Operation,
     Refusal,
     anything,
@@ -11,7 +11,6 @@ from .notation import (
     flag,
     integer,
     mapping,
-    nullable,
     number,
     ok,
     plain,
@@ -25,59 +24,7 @@ from .workers import NODE, POOL, URL
 CLASS = word("system, interactive, default, bulk", "The priority class.")
 KEY = text("`POOL::MODEL`")
 
-ADMISSION: Members = {
-    "state": word(
-        "on, off, suspended, unsized",
-        """`on`: requests are queued when engines are at capacity. `off`: this node has `--admission off`.
-        `suspended`: a node of 0.2.0 or older is a member, so nothing is queued.
-        `unsized`: no ready worker has a cache of known size, so a size is assumed.""",
-    ),
-    "note": text("A sentence, if admission control has no effect or only some."),
-    "waiting": integer("The queued requests of the cluster. Counts of other nodes are up to 250 ms old."),
-    "waiting_here": integer("Those at this node."),
-    "queues": array(
-        record(
-            key=KEY,
-            waiting=integer(),
-            waiting_here=integer(),
-            classes=mapping(integer(), "The queued requests by priority class."),
-            longest_wait_ms=integer(),
-            reason=word("none, memory, prefill, slots, turn", "Why the first request is queued."),
-            why=text("The same in words."),
-            tenants=array(
-                record(
-                    tenant=text(),
-                    class_=CLASS,
-                    weight=number(),
-                    waiting=integer(),
-                    longest_wait_ms=integer(),
-                    served_tokens=integer("What it was served lately, which decides the order."),
-                ),
-                "The 16 pairs of tenant and class with the most requests at this node; in the overview, at all nodes.",
-            ),
-        ),
-        "One for each key with queued requests.",
-    ),
-}
-
-SPENDING: Members = {
-    "requests": integer(),
-    "limited": integer("Requests that a limit of the tenant has refused."),
-    "prompt_tokens": integer(),
-    "cached_tokens": integer("A part of `prompt_tokens`."),
-    "output_tokens": integer(),
-    "estimated_tokens": integer("The part of the tokens that no engine reported."),
-    "unreported_tokens": integer("Prompt tokens whose cached part no engine reported."),
-    "tokens_per_min": integer("Of the requests that ended in about the last minute."),
-}
-LIMIT: Members = {
-    "token_limit": Maybe(integer("The tenant's limit of tokens a minute, over all models.")),
-    "tokens_left": Maybe(integer("What remains of it now.")),
-}
-IDLE = integer("The time since the last request.")
-
 SCHEMAS: dict[str, Json] = {
-    "Admission": record("The state of admission control, and the requests that are queued in the nodes.", **ADMISSION),
     "Model": {
         **record("A model, with any further fields that its engine lists.", id=text()),
         "additionalProperties": True,
@@ -250,38 +197,6 @@ MODELS = {
     ),
 }
 
-PROVIDER = record(
-    name=text(),
-    url=text("The base URL."),
-    is_peer=flag("It is another Grapevine cluster."),
-    has_key=flag(),
-    proxy=nullable(text("Host and port of the forward proxy.")),
-    models=array(
-        record(
-            name=text(),
-            remote_name=text("Its name at the provider."),
-            state=text("`ready`, `rejecting`, `throttled`, `no_credit`, `refused`, `failing`, `silent` or `shadowed`."),
-            advice=text("What the state means and what to do; empty while it is ready."),
-            resumes_in_secs=number("The rest of a pause, or 0."),
-            expected_wait_secs=nullable(number("The queue time that another cluster has reported.")),
-            in_flight=integer("Requests of all nodes."),
-            kind=text("Whose rules for paths and fields apply, as in `--provider-kind`."),
-            rejections=nullable(
-                record(
-                    "What it has lately rejected at this node.",
-                    count=integer(),
-                    requests=integer("The latest requests, among which these are counted."),
-                    status=integer("Of the last rejection, as the next three."),
-                    code=text("The error's code, or else its type; may be empty."),
-                    param=text("The field that it names; may be empty."),
-                    age_secs=number(),
-                    summary=text("The same in words."),
-                )
-            ),
-        )
-    ),
-)
-
 REQUESTS = {
     "POST /grapevine/v1/explain": Operation(
         "explain",
@@ -304,40 +219,18 @@ REQUESTS = {
     "GET /grapevine/v1/queues": Operation(
         "listQueues",
         "Show the queued requests",
-        ok(record(node=NODE, **ADMISSION)),
+        ok(reports.schema("node_admission")),
         "The same is `admission` in the status and in the overview.",
     ),
     "GET /grapevine/v1/providers": Operation(
         "listProviders",
         "Show the providers and the states of their models at this node",
-        ok(record(providers=array(PROVIDER))),
+        ok(reports.schema("providers")),
     ),
     "GET /grapevine/v1/tenants": Operation(
         "listUsage",
         "Show what tenants have used at this node",
-        ok(
-            record(
-                node=NODE,
-                models=array(
-                    record(tenant=text(), model=text(), provider=Maybe(text()), idle_s=IDLE, **SPENDING, **LIMIT),
-                    "By tenant and model.",
-                ),
-                providers=array(
-                    record(
-                        provider=text(),
-                        tokens_today=integer("Used or reserved since 00:00 UTC."),
-                        daily_token_limit=Maybe(integer("The limit of these.")),
-                        token_limit=Maybe(integer("The provider's limit of tokens a minute.")),
-                        tokens_left=LIMIT["tokens_left"],
-                    ),
-                    "These counts are of all callers at all nodes.",
-                ),
-                keys=array(
-                    record(tenant=text(), key=text("The name of the key."), idle_s=IDLE, **SPENDING),
-                    "By key; empty without `tenant`.",
-                ),
-            )
-        ),
+        ok(reports.schema("usage")),
         "A node counts from its start, so use the access log for billing. The key of a tenant is not accepted.",
         query={"tenant": text("Only this tenant.", examples=["acme"])},
     ),

@@ -57,15 +57,6 @@ SCHEMAS = {
     ),
 }
 
-COUNTS = record(
-    "The cluster's sessions by state. Each counts once, however many nodes have served it.",
-    running=integer(),
-    queued=integer(),
-    provider=integer(),
-    idle=integer(),
-    node_count=integer("The nodes whose turns are counted."),
-)
-
 LISTING: Members = {
     "node": text("The responding node."),
     "recording": flag("False with `--listed-sessions 0`."),

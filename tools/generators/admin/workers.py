@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from . import reports
 from .notation import (
     Answer,
     Json,
@@ -87,17 +88,7 @@ WORKER: Members = {
     ),
 }
 
-WORKING_SET: Members = {
-    "working_set_blocks": Maybe(
-        integer(
-            """What runs at the worker or has ended recently, without suspended sessions. This and the
-            next three are absent while the size of its cache is unknown."""
-        )
-    ),
-    "working_set_share": Maybe(number("The working set as a share of the cache.")),
-    "working_set_limit_share": Maybe(number("The share of the estimated cache above which sessions are suspended.")),
-    "horizon_ms": Maybe(integer("For how long a prefix is worth keeping; 0 if most prompts never return.")),
-}
+WORKING_SET = reports.members("working_set")
 
 ROUTING: Members = {
     "source": text("Where the worker comes from: the options, this API, or a kind of discovery."),
@@ -270,17 +261,6 @@ SCHEMAS: dict[str, Json] = {
         message=text(),
         location=Maybe(text("The path of the worker, also in the header `Location`.")),
         warnings=Maybe(array(text(), "The first 16 fields that have no effect; logged as `worker.field_ignored`.")),
-    ),
-    "EngineLoad": record(
-        "What an engine reported when it was last asked for its load.",
-        running=integer(),
-        waiting=integer(),
-        foreign=integer("Requests that no node of this cluster has sent."),
-        age_ms=integer("The age of the report."),
-        stale=flag("The report is too old to be used."),
-        asked_by=word("this node, another node"),
-        token_usage=Maybe(number("The share of the KV cache that is in use.")),
-        used_tokens=Maybe(integer()),
     ),
     "Loads": record(
         "The load of all engines, by worker and, as SMG 1.13 has it, by rank.",

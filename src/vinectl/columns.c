@@ -1,0 +1,124 @@
+/* columns.c - see columns.h. */
+#include "vinectl/columns.h"
+
+#include "grapevine/base/assert.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+struct figure_text figure_text(struct gv_maybe_number figure, enum gv_report_unit unit,
+                               bool is_estimate)
+{
+    struct figure_text out = {"-"};
+    const char *mark = is_estimate ? "~" : "";
+    double value = figure.value;
+    if (!figure.is_known) {
+        return out;
+    }
+    if (unit == GV_UNIT_AGE_MS) {
+        age_text((uint64_t)value / 1000, out.text);
+    } else if (unit == GV_UNIT_SHARE && value > 0 && value < 0.01) {
+        snprintf(out.text, sizeof out.text, "%s<1%%", mark);
+    } else if (unit == GV_UNIT_SHARE) {
+        snprintf(out.text, sizeof out.text, "%s%.0f%%", mark, 100 * value);
+    } else if (unit == GV_UNIT_MS && value >= 1000) {
+        snprintf(out.text, sizeof out.text, "%.1fs", value / 1000);
+    } else {
+        snprintf(out.text, sizeof out.text, value < 10 ? "%s%.2g%s" : "%s%.0f%s", mark, value,
+                 unit == GV_UNIT_MS ? "ms" : "");
+    }
+    return out;
+}
+
+const char *address_of(const char *url)
+{
+    return strncmp(url, "http://", 7) == 0 ? url + 7 : url;
+}
+
+static const void *member_of(const struct gv_report_field *field, const void *item)
+{
+    return (const char *)item + field->offset;
+}
+
+static struct figure_text show_figure(const struct gv_report_record *record,
+                                      const struct gv_report_field *field, const void *item)
+{
+    bool is_estimate = false;
+    for (size_t i = 0; item != nullptr && i < record->field_count; i++) {
+        if (record->fields[i].marks_estimates) {
+            is_estimate =
+                gv_report_number_of(member_of(&record->fields[i], item), field->name).is_known;
+        }
+    }
+    return figure_text(gv_report_figure(field, item), field->unit, is_estimate);
+}
+
+static bool is_figure(const struct gv_report_field *field)
+{
+    return field->type == GV_REPORT_COUNT || field->type == GV_REPORT_NUMBER;
+}
+
+struct figure_text figure_at(const struct gv_report_record *record, const void *item, size_t offset)
+{
+    const struct gv_report_field *field = record->fields;
+    while (field->offset != offset) {
+        field++;
+    }
+    GV_ASSERT(is_figure(field));
+    return show_figure(record, field, item);
+}
+
+static void add_titles(struct table *table, const struct gv_report_record *record)
+{
+    for (size_t i = 0; i < record->field_count; i++) {
+        const struct gv_report_field *field = &record->fields[i];
+        if (field->column != nullptr && field->record != nullptr) {
+            add_titles(table, field->record());
+        } else if (field->column != nullptr) {
+            table_add_column(table, field->column);
+            table->is_number[table->columns - 1] = is_figure(field);
+        }
+    }
+}
+
+void columns_init(struct table *table, const struct gv_report_record *record,
+                  const char *const *more)
+{
+    *table = (struct table){};
+    add_titles(table, record);
+    for (; more != nullptr && *more != nullptr; more++) {
+        table_add_column(table, *more);
+    }
+}
+
+static void add_cell(struct table *table, const struct gv_report_record *record,
+                     const struct gv_report_field *field, const void *item)
+{
+    if (is_figure(field)) {
+        struct gv_maybe_number figure = gv_report_figure(field, item);
+        table_figure(table, show_figure(record, field, item).text,
+                     figure.is_known ? figure.value : NAN);
+    } else if (item == nullptr) {
+        table_text(table, "");
+    } else if (field->type == GV_REPORT_FLAG) {
+        table_text(table, *(const bool *)member_of(field, item) ? "yes" : "no");
+    } else {
+        GV_ASSERT(field->type == GV_REPORT_TEXT);
+        const char *text = gv_or_empty(*(const char *const *)member_of(field, item));
+        table_text(table, field->unit == GV_UNIT_URL ? address_of(text) : text);
+    }
+}
+
+/* An object that is absent has empty cells. */
+void columns_add(struct table *table, const struct gv_report_record *record, const void *item)
+{
+    for (size_t i = 0; i < record->field_count; i++) {
+        const struct gv_report_field *field = &record->fields[i];
+        if (field->column != nullptr && field->record != nullptr) {
+            columns_add(table, field->record(), gv_report_nested(field, item));
+        } else if (field->column != nullptr) {
+            add_cell(table, record, field, item);
+        }
+    }
+}
