@@ -138,7 +138,7 @@ gv_layer(proxy   gv_engines gv_upstream gv_api gv_routing gv_http gv_net gv_cryp
 gv_layer(verdict gv_config PkgConfig::JANSSON)
 gv_layer(admin   gv_verdict gv_proxy gv_mesh gv_config gv_api gv_http gv_routing gv_net gv_crypto gv_base PkgConfig::JANSSON)
 
-gv_protobuf(gossip proto/*.proto src/gossip/legacy/*.proto)
+gv_protobuf(gossip proto/*.proto)
 gv_embed(gv_admin src/admin/dashboard/page/*)
 gv_embed(gv_admin docs/reference/openapi.json)
 include(cmake/components.cmake)

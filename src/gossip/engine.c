@@ -51,7 +51,7 @@ static void on_restarted(struct gv_gossip *gossip, struct gv_peer *peer)
 static void on_refuted(struct gv_gossip *gossip)
 {
     if (gv_neighbours_is_relaying(gossip)) {
-        gv_own_records_repeat(gossip, NULL);
+        gv_own_records_repeat(gossip);
     }
 }
 
@@ -170,7 +170,7 @@ static void init_components(struct gv_gossip *gossip)
     gv_arena_init(&gossip->unpacked, GV_MEM_GOSSIP, GV_UNPACK_BYTES_MAX);
     gv_arena_init(&gossip->scratch, GV_MEM_GOSSIP, SCRATCH_BYTES_MAX);
     gv_vector_init(&gossip->vector);
-    gv_wire_init(gossip, gv_legacy_send);
+    gv_wire_init(gossip);
     gv_members_init(gossip);
     gv_detector_init(gossip);
     gv_suspicion_init(gossip);
@@ -186,7 +186,6 @@ static void init_components(struct gv_gossip *gossip)
     gv_shared_store_init(gossip);
     gv_node_store_init(gossip);
     gv_own_records_init(gossip);
-    gv_legacy_init(gossip);
     gv_own_list_init(gossip);
     gv_reconciler_init(gossip);
 }
@@ -230,7 +229,6 @@ void gv_gossip_free(struct gv_gossip *gossip)
     }
     gv_reconciler_deinit(gossip);
     gv_own_list_deinit(gossip);
-    gv_legacy_deinit(gossip);
     gv_own_records_deinit(gossip);
     gv_node_store_deinit(gossip);
     gv_shared_store_deinit(gossip);
@@ -257,7 +255,7 @@ void gv_gossip_hello(const struct gv_gossip *gossip, struct gv_gossip_hello *hel
                                       .fingerprint = gossip->options.fingerprint,
                                       .protocol_min = PROTOCOL_VERSION,
                                       .protocol_max = PROTOCOL_VERSION,
-                                      .features = GV_FEATURES & ~gossip->options.features_off,
+                                      .features = GV_FEATURES,
                                       .gossip_addr = self->gossip_addr,
                                       .seed_ids = gossip->options.seed_ids,
                                       .started_ms = gossip->options.incarnation,
@@ -308,7 +306,6 @@ void gv_gossip_tick(struct gv_gossip *gossip, struct gv_now now)
     gv_snapshot_tick(gossip);
     gv_anti_entropy_tick(gossip);
     gv_log_gc_tick(gossip);
-    gv_legacy_tick(gossip);
     gv_own_records_tick(gossip);
     gv_node_store_expire(gossip);
     gv_shared_store_expire(gossip);
@@ -450,8 +447,7 @@ enum gv_err gv_gossip_message(struct gv_gossip *gossip, uint64_t session_id, str
     gossip->counters.bytes_received += bytes.len;
     gv_arena_reset(&gossip->unpacked);
     Mesh__Message *message;
-    enum gv_err err = gv_legacy_receive(gossip, session, &bytes);
-    err = err == GV_OK ? gv_codec_unpack(&gossip->unpacked, bytes, &message) : err;
+    enum gv_err err = gv_codec_unpack(&gossip->unpacked, bytes, &message);
     if (err == GV_OK) {
         gossip->received = bytes;
         gossip->received_from = session_id;

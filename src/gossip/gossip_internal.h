@@ -39,8 +39,7 @@
  *     records/own_records.h         when those of this node are sent
  *     records/own_list.h            the workers that this node lists
  *     records/reconciler.h          worker records follow the lists of all nodes
- *
- *     legacy/legacy.h               translates records for nodes of releases up to 0.4.0
+ *     records/records_digest.h      the shared records in the digest that operators compare
  *
  * Three structs hold the state: of the engine, of one peer and of one session. Each begins with
  * what every component may read. The rest is one struct for each component, and only the source
@@ -52,7 +51,6 @@
 
 #include "gossip/codec.h"
 #include "gossip/events.h"
-#include "gossip/legacy/legacy.h"
 #include "gossip/limits.h"
 #include "gossip/membership/clock_check.h"
 #include "gossip/membership/clock_vote.h"
@@ -77,6 +75,7 @@
 #include "gossip/records/own_list.h"
 #include "gossip/records/own_records.h"
 #include "gossip/records/reconciler.h"
+#include "gossip/records/records_digest.h"
 #include "gossip/records/shared_store.h"
 #include "gossip/records/worker_list.h"
 #include "gossip/replication/anti_entropy.h"
@@ -88,8 +87,8 @@
 #include "grapevine/base/prng.h"
 
 #define GV_NEVER_MS UINT64_MAX
-#define GV_FEATURES                                                                                \
-    ((uint64_t)MESH__FEATURE__TYPED_RECORDS | MESH__FEATURE__DETOURS) /* of this version */
+/* Nodes of 0.7.0 take a peer without these for one of an earlier release. */
+#define GV_FEATURES ((uint64_t)MESH__FEATURE__TYPED_RECORDS | MESH__FEATURE__DETOURS)
 
 /* A member, and what this node has to do with it. */
 struct gv_peer {
@@ -190,7 +189,7 @@ struct gv_gossip {
     struct gv_own_records own;
     struct gv_own_list own_list;
     struct gv_reconciler reconciler;
-    struct gv_legacy legacy;
+    struct gv_records_digest records_digest;
 };
 
 /* Asked in loops over thousands of members, and therefore inline. */

@@ -37,7 +37,7 @@ uint32_t gv_gossip_members(const struct gv_gossip *gossip, struct gv_member *mem
 void gv_gossip_digest(struct gv_gossip *gossip, uint8_t digest[16])
 {
     gv_vector_digest(&gossip->vector, digest);
-    uint64_t more[2] = {gv_clock_check_marks(gossip), gv_legacy_records_digest(gossip)};
+    uint64_t more[2] = {gv_clock_check_marks(gossip), gv_records_digest_get(gossip)};
     for (uint32_t byte = 0; byte < 16; byte++) {
         digest[byte] ^= (uint8_t)(more[byte / 8] >> (8 * (byte % 8)));
     }

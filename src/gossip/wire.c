@@ -4,9 +4,8 @@
 #include "gossip/gossip_internal.h"
 #include "grapevine/base/assert.h"
 
-void gv_wire_init(struct gv_gossip *gossip, gv_wire_translator translate)
+void gv_wire_init(struct gv_gossip *gossip)
 {
-    gossip->wire.translate = translate;
     gv_outbox_init(&gossip->wire.outbox);
 }
 
@@ -87,24 +86,8 @@ static bool pack(struct gv_gossip *gossip, const ProtobufCMessage *message, stru
     return true;
 }
 
-static bool copy_bytes(struct gv_gossip *gossip, struct gv_slice bytes, struct gv_slice *copy)
-{
-    uint8_t *into = gv_outbox_bytes(&gossip->wire.outbox, bytes.len);
-    if (into == NULL) {
-        return false;
-    }
-    memcpy(into, bytes.data, bytes.len);
-    *copy = gv_slice_of(into, bytes.len);
-    return true;
-}
-
 static void put(struct gv_gossip *gossip, struct gv_peer_session *session, struct gv_slice bytes)
 {
-    struct gv_slice other;
-    if (gossip->wire.translate(gossip, session, bytes, &other) &&
-        (other.len == 0 || !copy_bytes(gossip, other, &bytes))) {
-        return;
-    }
     struct gv_effect effect = {
         .kind = GV_EFFECT_SEND, .session = session->id, .bytes = bytes, .reason = ""};
     memcpy(effect.node, session->peer->member.name, sizeof effect.node);
@@ -135,8 +118,12 @@ bool gv_wire_send_shared(struct gv_gossip *gossip, struct gv_peer_session *sessi
 bool gv_wire_send_bytes(struct gv_gossip *gossip, struct gv_peer_session *session,
                         struct gv_slice bytes, struct gv_slice *copy)
 {
-    if (copy->data == NULL && !copy_bytes(gossip, bytes, copy)) {
-        return false;
+    if (copy->data == NULL) {
+        uint8_t *into = gv_outbox_bytes(&gossip->wire.outbox, bytes.len);
+        if (into == NULL) {
+            return false;
+        }
+        *copy = gv_slice_of(memcpy(into, bytes.data, bytes.len), bytes.len);
     }
     put(gossip, session, *copy);
     return true;

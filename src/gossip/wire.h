@@ -13,13 +13,7 @@
 struct gv_peer;
 struct gv_peer_session;
 
-/* Does this session need the message in another form? Then `*other` has it until the next call, and
- * is empty if nothing is to be sent. */
-typedef bool (*gv_wire_translator)(struct gv_gossip *gossip, const struct gv_peer_session *session,
-                                   struct gv_slice bytes, struct gv_slice *other);
-
 struct gv_wire {
-    gv_wire_translator translate;
     struct gv_outbox outbox;
     bool has_sent; /* something was put out in this event */
 };
@@ -33,7 +27,7 @@ struct gv_wire_session {
 typedef bool (*gv_session_filter)(const struct gv_gossip *gossip,
                                   const struct gv_peer_session *session);
 
-void gv_wire_init(struct gv_gossip *gossip, gv_wire_translator translate);
+void gv_wire_init(struct gv_gossip *gossip);
 void gv_wire_deinit(struct gv_gossip *gossip);
 
 /** An event begins: release the bytes of the last one if its effects were all taken. */

@@ -226,7 +226,6 @@ struct gv_published_load {
     uint32_t count, extra_sequences;
     uint64_t bytes, watched_bytes, kv_bytes;
     uint64_t report_ms; /* the report's at_ms */
-    uint32_t trust;     /* permille; 0: not sent */
     uint32_t report_serial;
     uint32_t cache_digest;                            /* of what is known of its cache */
     uint64_t prompt_bytes, prefill_bytes, service_us; /* these change with each measurement */
@@ -287,12 +286,9 @@ struct gv_lister;
 struct gv_listers {
     struct gv_mutex lock;    /* held by this thread to write, by any to read */
     struct gv_lister *first; /* owned */
-    bool has_old_member;
 };
 
 void gv_listers_init(struct gv_mesh *mesh);
-/** After a pass of the reconciler: copy whether a member is old, and if so suspend admission. */
-void gv_listers_note_old_member(struct gv_mesh *mesh);
 /** Has `node` sent a list with the worker? */
 bool gv_listers_has(const struct gv_mesh *mesh, const char *node, const char *url);
 void gv_listers_deinit(struct gv_mesh *mesh);
@@ -517,6 +513,8 @@ void gv_links_close(struct gv_links *links);
 struct gv_addr gv_links_addr(const struct gv_links *links);
 /** Carry out one effect: SEND, CONNECT or CLOSE. */
 void gv_links_carry(struct gv_links *links, const struct gv_effect *effect);
+/** A peer has told of a node that is too old. Report that as if its handshake had been refused. */
+void gv_links_note_too_old(struct gv_links *links, const struct gv_member *member);
 /** Send what was collected. Tell the engine of failed connects and changed queues; true when there
  * were any. */
 bool gv_links_report(struct gv_links *links);

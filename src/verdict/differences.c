@@ -196,22 +196,14 @@ void gv_differences_init(struct gv_differences *differences, const json_t *nodes
     *differences = (struct gv_differences){.list = json_array(), .notes = json_array()};
     struct options options = {json_object(), json_object(), json_object()};
     json_t *rings = json_object();
-    json_t *too_old = json_array();
     json_t *only_counted = json_array();
     const char *digest_id = usual_digest_id(nodes);
     const char *name;
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         const json_t *node = json_array_get(nodes, i);
         const json_t *config = json_object_get(node, "config");
-        json_t *policy = json_object_get(json_object_get(node, "status"), "policy");
         name = gv_json_text(node, "name");
-        /* Version 0.1.0 does not tell its options, but its status has the policy. */
-        if (config != NULL && policy != NULL && json_object_get(config, "options") == NULL) {
-            json_array_append_new(too_old, json_string(name));
-            gv_differences_add_text(gv_json_child(gv_json_child(options.values, "policy"), name),
-                                    json_incref(policy));
-            json_object_set_new(options.kinds, "policy", json_string("option"));
-        } else if (!add_options(&options, name, config, digest_id)) {
+        if (!add_options(&options, name, config, digest_id)) {
             json_array_append_new(only_counted, json_string(name));
         }
         if (json_object_get(node, "keys") != NULL) {
@@ -228,10 +220,7 @@ void gv_differences_init(struct gv_differences *differences, const json_t *nodes
         }
     }
     (void)gv_differences_compare(differences, "mesh-keyring", "keys", rings);
-    add_note(differences, "too old to report API keys, or any option but the policy", too_old);
-    add_note(differences,
-             "API keys are only counted; digests need a version after 0.2.0, one mesh and one "
-             "active key",
+    add_note(differences, "API keys are only counted; digests need one mesh and one active key",
              only_counted);
     json_decref(rings);
     json_decref(options.values);

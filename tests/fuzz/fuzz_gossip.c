@@ -2,10 +2,9 @@
  * fuzz_gossip.c - the gossip engine with arbitrary messages of a peer.
  *
  * The first byte of the input selects a datagram, one session message, or a sequence of messages,
- * each with a length of two bytes. The engine has a session with one member, which sends them. That
- * is an old node, unless the byte is 't' for one typed message, or 'T' for a sequence. Each input
- * gets a new engine, so that a crash can be reproduced by its input alone. The operation log has
- * only 64 entries, because clearing a large one would take more time than the messages. The
+ * each with a length of two bytes. The engine has a session with one member, which sends them. Each
+ * input gets a new engine, so that a crash can be reproduced by its input alone. The operation log
+ * has only 64 entries, because clearing a large one would take more time than the messages. The
  * decoders are tested by fuzz_codec.c, and records by fuzz_records.c. Notices go on to queues, in
  * which a request waits.
  */
@@ -80,7 +79,7 @@ static void drain(struct gv_gossip *gossip)
     }
 }
 
-static struct gv_gossip *make(uint64_t *sum, bool is_typed)
+static struct gv_gossip *make(uint64_t *sum)
 {
     struct gv_gossip_options options = {.node = "a",
                                         .cluster_id = "c",
@@ -102,7 +101,7 @@ static struct gv_gossip *make(uint64_t *sum, bool is_typed)
     struct gv_gossip_hello hello = {.node = "b",
                                     .cluster_id = "c",
                                     .boot_id = 2,
-                                    .features = is_typed ? MESH__FEATURE__TYPED_RECORDS : 0,
+                                    .features = MESH__FEATURE__TYPED_RECORDS,
                                     .incarnation = now.wall_ms,
                                     .gossip_addr = {.family = 4, .ip = {10, 0, 0, 2}, .port = 1}};
     gv_gossip_tick(gossip, now);
@@ -138,7 +137,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct gv_slice rest = gv_slice_of(data + 1, size - 1);
-    struct gv_gossip *gossip = make(&sum, data[0] == 't' || data[0] == 'T');
+    struct gv_gossip *gossip = make(&sum);
     request = (struct gv_queued){.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT},
                                  .on_first = on_first,
                                  .fingerprint = 1};

@@ -1,9 +1,9 @@
 /*
- * fuzz_records.c - both stores of records, their handlers, and the translation for old nodes.
+ * fuzz_records.c - both stores of records, and their handlers.
  *
- * One engine has sessions with two nodes that speak typed records, one of 0.4.0 and one of 0.1.0.
- * The first byte of the input says whether the mesh relays, whether memory for node records is
- * scarce, and whether the handlers of the product get the records. Steps follow, each with
+ * One engine has sessions with four nodes. The first byte of the input says whether the mesh
+ * relays, whether memory for node records is scarce, and whether the handlers of the product get
+ * the records. Steps follow, each with
  *
  *     what to do (enum step), the peer, the kind, flags, a number,
  *     a key with a length of one byte, and a value with a length of two.
@@ -19,11 +19,10 @@
 #include "grapevine/routing/tenants/token_limit.h"
 #include "mesh/mesh_internal.h"
 #include "support/null_store.h"
-#include "support/old_node.h"
 
 #include <stdio.h>
 
-#define PEERS     4 /* sessions 1 to 4; the last two are old */
+#define PEERS     4 /* sessions 1 to 4 */
 #define STEPS_MAX 64
 
 enum mode {
@@ -34,7 +33,7 @@ enum mode {
 
 enum step {
     STEP_RAW = 0,
-    STEP_SHARED, /* a peer sends a record; an old one gets it translated first */
+    STEP_SHARED, /* a peer sends a record */
     STEP_NODE,
     STEP_OWN, /* this node writes a record */
     STEP_REQUEST,
@@ -57,11 +56,6 @@ static struct gv_arena arena;
 
 /* ---- the engine ---- */
 
-static bool is_old(uint64_t session)
-{
-    return session > PEERS / 2;
-}
-
 /* A relay forwards the bytes of operations as they came, whatever else is in them. */
 static void check_effects(struct gv_slice received)
 {
@@ -70,9 +64,7 @@ static void check_effects(struct gv_slice received)
     while (gv_gossip_next_effect(gossip, &effect)) {
         Mesh__Message *message;
         if (effect.kind == GV_EFFECT_SEND && !gv_slice_equal(effect.bytes, received)) {
-            GV_ASSERT(is_old(effect.session)
-                          ? gv_old_node_accepts(effect.bytes)
-                          : gv_codec_unpack(&arena, effect.bytes, &message) == GV_OK);
+            GV_ASSERT(gv_codec_unpack(&arena, effect.bytes, &message) == GV_OK);
         }
     }
     for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
@@ -91,12 +83,8 @@ static void receive(uint64_t session, struct gv_slice bytes)
 
 static void receive_message(uint64_t session, const Mesh__Message *message)
 {
-    const struct gv_peer_session *open = gv_sessions_find(gossip, session);
-    struct gv_slice bytes, old;
+    struct gv_slice bytes;
     GV_ASSERT(gv_kind_pack(&arena, message, &bytes));
-    if (open != NULL && gv_legacy_send(gossip, open, bytes, &old)) {
-        bytes = gv_slice_of(gv_arena_copy(&arena, old), old.len);
-    }
     enum gv_err err = gv_gossip_message(gossip, session, bytes, now);
     GV_ASSERT(err == GV_OK || err == GV_EPROTO);
     check_effects(gv_slice_of(NULL, 0));
@@ -104,16 +92,14 @@ static void receive_message(uint64_t session, const Mesh__Message *message)
 
 static void connect_peer(uint64_t session, uint64_t boot_id)
 {
-    static const char *const versions[] = {"9.0.0", "9.0.0", "0.4.0", "0.1.0"};
     Mesh__State state = MESH__STATE__INIT;
     struct gv_gossip_hello hello = {
         .node = {(char)('a' + session)},
         .cluster_id = "c",
         .boot_id = boot_id,
         .incarnation = now.wall_ms,
-        .features = is_old(session) ? 0 : MESH__FEATURE__TYPED_RECORDS,
+        .features = MESH__FEATURE__TYPED_RECORDS,
         .gossip_addr = {.family = 4, .ip = {10, 0, 0, (uint8_t)session}, .port = 1}};
-    (void)snprintf(hello.version, sizeof hello.version, "%s", versions[session - 1]);
     gv_gossip_opened(gossip, session, false, &hello, now);
     check_effects(gv_slice_of(NULL, 0));
     state.synced = true;

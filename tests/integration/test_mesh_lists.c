@@ -347,41 +347,6 @@ static void a_node_takes_back_a_worker_that_it_wrote_before_it_heard_of_the_remo
     end();
 }
 
-/* ---- nodes of version 0.2.0, which publish no list ---- */
-
-static bool can_withdraw(void)
-{
-    static const uint64_t chain[] = {1, 2, 3, 4};
-    struct gv_operation operation;
-    struct gv_tries_given given = {.upto = 4, .stamp = gv_tries_now(a.tries, gv_clock_wall_ms())};
-    return gv_tries_withdraw(a.tries, GV_TEST_MESH_KEY, chain, &given, gv_clock_wall_ms(),
-                             &operation);
-}
-
-static void admission_and_withdrawals_pause_while_a_member_has_no_list(void)
-{
-    begin();
-    CU_ASSERT_EQUAL_FATAL(gv_queues_new(&a.options.queues), GV_OK);
-    start(&a);
-    list(&a, flag_worker(WORKER));
-    CU_ASSERT_TRUE(can_withdraw());
-    start(&b);
-    CU_ASSERT_FALSE(can_withdraw());
-    memcpy(gv_members_find(a.mesh->gossip, "b")->member.version, "0.2.0", sizeof "0.2.0");
-    PASS_UNTIL(gv_mesh_has_old_member(a.mesh));
-    settle();
-    CU_ASSERT_TRUE(gv_queues_are_suspended(a.options.queues));
-    CU_ASSERT_EQUAL(logged("admission.suspended"), 1);
-    CU_ASSERT_EQUAL(logged("admission.resumed"), 0);
-    list(&b, flag_worker(WORKER));
-    CU_ASSERT_FALSE(gv_mesh_has_old_member(a.mesh));
-    CU_ASSERT_FALSE(gv_queues_are_suspended(a.options.queues));
-    CU_ASSERT_TRUE(can_withdraw());
-    CU_ASSERT_EQUAL(logged("admission.resumed"), 1);
-    end();
-    gv_queues_free(a.options.queues);
-}
-
 GV_SUITE("integration/mesh_lists",
          GV_CASE(a_worker_is_in_the_cluster_until_the_last_node_unlists_it),
          GV_CASE(a_worker_that_only_others_still_list_keeps_its_key),
@@ -398,5 +363,4 @@ GV_SUITE("integration/mesh_lists",
          GV_CASE(a_removal_does_not_keep_discovery_from_listing_the_worker),
          GV_CASE(the_node_with_the_flag_records_a_removal_that_another_has_not),
          GV_CASE(a_removal_from_before_the_flag_does_not_keep_the_worker_out),
-         GV_CASE(a_node_takes_back_a_worker_that_it_wrote_before_it_heard_of_the_removal),
-         GV_CASE(admission_and_withdrawals_pause_while_a_member_has_no_list))
+         GV_CASE(a_node_takes_back_a_worker_that_it_wrote_before_it_heard_of_the_removal))

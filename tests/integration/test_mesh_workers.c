@@ -329,7 +329,7 @@ static void only_a_worker_that_exists_is_drained(void)
     act(&a, WORKER, GV_ACTION_DRAIN);
     CU_ASSERT_FALSE(has_override(&a, GV_KIND_DRAIN, WORKER));
     gv_overrides_set(a.mesh, GV_KIND_DRAIN, gv_slice_text(WORKER),
-                     true); /* as an old node leaves it */
+                     true); /* it has outlasted the removal */
     CU_ASSERT_EQUAL(logged("worker.drained"), 1);
     add(&a, WORKER);
     CU_ASSERT_EQUAL(state_at(&a, WORKER), GV_WORKER_PENDING);

@@ -115,22 +115,17 @@ static void two_engines_with_one_port_do_not_become_one_worker(void)
     gv_hosts_close(&fleet);
 }
 
-/* With GV_RELEASES, the last node is of 0.6.0. The option makes a new one behave the same. */
-static void the_url_stays_while_an_old_node_lists_it(void)
+static void the_url_stays_while_a_node_lists_it_for_all_hosts(void)
 {
-    char old[300];
-    snprintf(old, sizeof old, "%s/0.6.0/bin/grapevine",
-             getenv("GV_RELEASES") != NULL ? getenv("GV_RELEASES") : "");
     open_fleet(3, EXPOSED, LOCAL);
     await_workers(BY_ADDRESS, 3);
     CU_ASSERT_EQUAL(gv_process_stop(&fleet.nodes[2].process), 0);
-    bool has_old = access(old, X_OK) == 0;
     gv_lan_enter(&fleet.lan, 2);
-    CU_ASSERT_TRUE(gv_process_start(&fleet.nodes[2].process, "old",
-                                    ARGS(has_old ? old : "grapevine", "--host", "0.0.0.0",
-                                         "--mesh-keyring", fleet.keyring, "--seeds", "10.77.0.1",
-                                         "--node-name", "node-c", "--worker-urls", BARE,
-                                         has_old ? NULL : "--loopback-workers", "shared")));
+    CU_ASSERT_TRUE(
+        gv_process_start(&fleet.nodes[2].process, "shared",
+                         ARGS("grapevine", "--host", "0.0.0.0", "--mesh-keyring", fleet.keyring,
+                              "--seeds", "10.77.0.1", "--node-name", "node-c", "--worker-urls",
+                              BARE, "--loopback-workers", "shared")));
     gv_lan_leave(&fleet.lan);
     await_workers(BARE, 1);
     CU_ASSERT_TRUE(gv_process_has_said(&fleet.nodes[0].process, "worker.not_renamed"));
@@ -378,7 +373,7 @@ GV_VIRTUAL_SUITE("integration/netns_fleet",
                  GV_CASE(every_spelling_of_loopback_belongs_to_its_host),
                  GV_CASE(nodes_that_share_a_loopback_keep_the_url_until_another_host_joins),
                  GV_CASE(two_engines_with_one_port_do_not_become_one_worker),
-                 GV_CASE(the_url_stays_while_an_old_node_lists_it),
+                 GV_CASE(the_url_stays_while_a_node_lists_it_for_all_hosts),
                  GV_CASE(an_engine_that_listens_only_on_loopback_serves_its_host_and_is_reported),
                  GV_CASE(a_dead_host_takes_only_its_own_engine_away),
                  GV_CASE(a_restart_keeps_the_name_and_a_new_address_changes_it),

@@ -45,19 +45,7 @@ static void blocks_that_a_worker_had_before_go_back_to_their_former_stamp(void)
     given.stamp = operation.stamp;
     GV_AWAIT(has_stamp(&peer, chain, given.stamp));
 
-    /* gv_tries_withdraw() would depend on what the mesh has concluded of its members' versions. */
-    const uint32_t depth = BLOCKS - GV_ANCHOR_BLOCKS;
-    operation = (struct gv_operation){.kind = GV_OPERATION_WITHDRAW,
-                                      .key = KEY,
-                                      .worker = given.worker,
-                                      .stamp = given.stamp,
-                                      .depth = depth,
-                                      .parent = chain[depth - 1],
-                                      .count = GV_ANCHOR_BLOCKS,
-                                      .fingerprints = chain + depth,
-                                      .withdrawn = BLOCKS,
-                                      .former_stamp = given.former_stamp};
-    CU_ASSERT_EQUAL(gv_tries_apply(origin.tries, &operation, later_ms), GV_OK);
+    CU_ASSERT_FATAL(gv_tries_withdraw(origin.tries, KEY, chain, &given, later_ms, &operation));
     gv_mesh_publish(origin.mesh, &operation);
     GV_AWAIT(!has_stamp(&peer, chain, given.stamp));
     struct gv_tries_recall left = recall(&peer, chain);

@@ -284,28 +284,23 @@ static void drained(void *owner)
     (void)owner;
 }
 
-static void waiters_go_when_admission_is_off_or_suspended(void)
+static void waiters_go_when_admission_is_off(void)
 {
-    for (int way = 0; way < 2; way++) {
-        int fds[6];
-        init(1);
-        start();
-        close_queue();
-        long before = exits("off");
-        for (int i = 0; i < 6; i++) {
-            fds[i] = ENQUEUE(.user = i + 1);
-        }
-        reloaded_config = rig.config;
-        reloaded_config.admission_off = way == 0;
-        reload();
-        gv_queues_suspend(rig.shared.queues, way == 1);
-        for (int i = 0; i < 6; i++) {
-            CU_ASSERT(is_answered(fds[i]));
-        }
-        CU_ASSERT(is_answered(POST(.user = 7)));
-        CU_ASSERT_EQUAL(exits("off"), before + 6);
-        stop();
+    int fds[6];
+    init(1);
+    start();
+    close_queue();
+    long before = exits("off");
+    for (int i = 0; i < 6; i++) {
+        fds[i] = ENQUEUE(.user = i + 1);
     }
+    switch_admission_off();
+    for (int i = 0; i < 6; i++) {
+        CU_ASSERT(is_answered(fds[i]));
+    }
+    CU_ASSERT(is_answered(POST(.user = 7)));
+    CU_ASSERT_EQUAL(exits("off"), before + 6);
+    stop();
 }
 
 /* Their turn never comes, because another node's request stays ahead. A busy machine delays a few
@@ -551,8 +546,7 @@ GV_VIRTUAL_SUITE(
     GV_CASE(client_that_leaves_frees_its_place_and_its_body),
     GV_CASE(waiters_hold_no_permit_and_need_one_to_go_on),
     GV_CASE(shortest_time_limit_gives_429_and_only_to_requests_that_wait),
-    GV_CASE(request_timeout_begins_at_the_release),
-    GV_CASE(waiters_go_when_admission_is_off_or_suspended),
+    GV_CASE(request_timeout_begins_at_the_release), GV_CASE(waiters_go_when_admission_is_off),
 
     GV_CASE(a_draining_node_releases_its_waiters_in_order_over_half_of_the_grace_period),
     GV_CASE(waiters_outlast_a_time_without_workers_in_which_new_requests_get_503),

@@ -171,7 +171,7 @@ static void no_earlier_request_is_sent_after_an_abort_and_every_later_one_is(voi
         fds[i] = ENQUEUE(.user = i + 1);
     }
     abort_waiting(ALL, ALL);
-    gv_queues_suspend(rig.shared.queues, true);
+    switch_admission_off();
     CU_ASSERT(is_answered(POST(.user = 20)));
     for (int i = 0; i < 12; i++) {
         CU_ASSERT(is_aborted(fds[i]));
@@ -208,7 +208,7 @@ static void an_abort_ends_only_the_requests_of_its_ids_and_models(void)
     struct gv_reply reply = gv_talk_read(of_model);
     GV_ASSERT_REPLY(reply, 200, "{\"id\":\"x\",\"finish_reason\":{\"type\":\"abort\"");
     close(of_model);
-    gv_queues_suspend(rig.shared.queues, true);
+    switch_admission_off();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         CU_ASSERT(rows[i].is_meant ? is_aborted(fds[i]) : is_answered(fds[i]));
     }

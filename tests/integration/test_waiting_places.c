@@ -180,7 +180,7 @@ static void requests_wait_on_if_their_timeout_is_reset_or_unknown(void)
                             .headers = "x-stainless-lang: go\r\nx-stainless-timeout: 2\r\n"));
     GV_ASSERT_REPLY(reply, 200, "1.5 s by x-stainless-timeout");
     CU_ASSERT_EQUAL(waiting(), 3);
-    gv_queues_suspend(rig.shared.queues, true);
+    switch_admission_off();
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         CU_ASSERT(is_answered(fds[i]));
     }

@@ -61,7 +61,7 @@ static void stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_
         GV_AWAIT(has_beats(fds[api], api, 1));
     }
     CU_ASSERT_FALSE(gv_talk_has_arrived(whole));
-    gv_queues_suspend(rig.shared.queues, true);
+    switch_admission_off();
     CU_ASSERT(is_answered(whole));
     GV_AWAIT_THAT(arrival_count, ==, GV_ANSWERS_APIS + 1);
     CU_ASSERT_FALSE(gv_fake_was_sent(&gv_fakes[0], "gzip"));
@@ -183,7 +183,7 @@ static void clients_without_an_sdk_get_blank_lines_in_place_of_comments(void)
         int fd = fds[i / GV_ANSWERS_APIS][i % GV_ANSWERS_APIS];
         GV_AWAIT_THAT(gv_talk_count_arrived(fd, "\n\n\r\n"), >, 1); /* each ends a chunk */
     }
-    gv_queues_suspend(rig.shared.queues, true);
+    switch_admission_off();
     for (int i = 0; i < 4 * GV_ANSWERS_APIS; i++) {
         int api = i % GV_ANSWERS_APIS;
         struct gv_reply reply = gv_talk_read(fds[i / GV_ANSWERS_APIS][api]);

@@ -160,6 +160,14 @@ static inline void reload(void)
     gv_latest_set(rig.shared.latest, &reloaded);
 }
 
+/* Let all requests go, as by a reload with --admission off. Once in a test. */
+static inline void switch_admission_off(void)
+{
+    reloaded_config = rig.config;
+    reloaded_config.admission_off = 1;
+    reload();
+}
+
 static inline void stop_loop(void *loop)
 {
     gv_loop_stop(loop);

@@ -136,17 +136,13 @@ static void prompt_that_lost_its_beginning_is_whole_when_it_is_recorded_again(vo
     end();
 }
 
-static void withdrawals_are_checked_and_can_be_suspended(void)
+static void withdrawals_are_checked(void)
 {
     const uint64_t chain[] = {1, 2, 3, 4, 5, 6};
     struct gv_operation operation;
     begin();
     CU_ASSERT(gv_tries_record(tries[ORIGIN], KEY, chain, 6, 0, WALL_MS, &operation));
     struct gv_tries_given given = {.upto = 6, .stamp = operation.stamp};
-    gv_tries_suspend_withdrawals(tries[ORIGIN], true);
-    CU_ASSERT_FALSE(gv_tries_withdraw(tries[ORIGIN], KEY, chain, &given, WALL_MS, &operation));
-    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries[ORIGIN], KEY, 0), 6);
-    gv_tries_suspend_withdrawals(tries[ORIGIN], false);
     CU_ASSERT(gv_tries_withdraw(tries[ORIGIN], KEY, chain, &given, WALL_MS, &operation));
     CU_ASSERT_EQUAL(gv_tries_apply(tries[PEER], &operation, WALL_MS), GV_OK);
     CU_ASSERT_FALSE(gv_tries_has_key(tries[PEER], KEY));
@@ -163,4 +159,4 @@ static void withdrawals_are_checked_and_can_be_suspended(void)
 GV_SUITE("model/withdrawals",
          GV_CASE(withdrawn_prompt_leaves_no_block_and_no_newer_end_on_any_node),
          GV_CASE(prompt_that_lost_its_beginning_is_whole_when_it_is_recorded_again),
-         GV_CASE(withdrawals_are_checked_and_can_be_suspended))
+         GV_CASE(withdrawals_are_checked))

@@ -17,13 +17,13 @@ static struct world *world;
 static struct lists *lists;
 
 /* `listers` has a letter for each node: a digit lists worker 0 under that description, '-' does
- * not list it, and 'o' is a node of an old version. */
+ * not list it, and 'o' is a node whose list is missing. */
 static void configure(const char *listers)
 {
     for (uint32_t i = 0; i < NODES; i++) {
         bool is_digit = listers[i] >= '1' && listers[i] <= '9';
         lists_of(lists, i)->descriptions[0] = is_digit ? (uint32_t)(listers[i] - '0') : 0;
-        lists_of(lists, i)->is_old = listers[i] == 'o';
+        lists_of(lists, i)->is_listless = listers[i] == 'o';
     }
 }
 
@@ -207,22 +207,17 @@ static void ranks_are_listed_with_their_engine(void)
     end(world);
 }
 
-static void old_node_may_list_anything_until_it_deletes_it(void)
+static void node_without_a_list_may_list_anything(void)
 {
     begin("11o");
     configure("--o");
     CU_ASSERT_STRING_EQUAL(after(LONG_MS), "111");
-    configure("1-o");
-    lists_run(lists, SOON_MS);
-    write_at(2, "", DELETED);
-    CU_ASSERT_STRING_EQUAL(after(SOON_MS), "111");
-    CU_ASSERT_EQUAL(lists_losses(lists, 0) + lists_losses(lists, 1), 0);
-    configure("--o");
-    CU_ASSERT_STRING_EQUAL(after(SOON_MS), "---");
+    restart(2, 1000, "---");
+    CU_ASSERT_STRING_EQUAL(after(LONG_MS), "---");
     end(world);
 }
 
-static void worker_of_an_old_node_outlasts_its_upgrade(void)
+static void worker_of_a_node_without_a_list_outlasts_its_restart(void)
 {
     begin("--o");
     write_at(2, "", 0);
@@ -260,6 +255,6 @@ GV_SUITE("scenario/worker_lists", GV_CASE(worker_goes_when_the_last_node_takes_i
          GV_CASE(description_changes_when_more_nodes_have_the_new_one),
          GV_CASE(deletion_by_an_operator_holds_for_the_settle_time),
          GV_CASE(worker_of_an_operator_needs_no_list), GV_CASE(ranks_are_listed_with_their_engine),
-         GV_CASE(old_node_may_list_anything_until_it_deletes_it),
-         GV_CASE(worker_of_an_old_node_outlasts_its_upgrade),
+         GV_CASE(node_without_a_list_may_list_anything),
+         GV_CASE(worker_of_a_node_without_a_list_outlasts_its_restart),
          GV_CASE(full_list_reaches_all_nodes_and_takes_no_more))

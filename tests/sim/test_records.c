@@ -11,15 +11,11 @@
 
 static struct gv_prng prng;
 
-/* `legacy` has a bit for each node that speaks only the old forms. */
-static struct world *started_mixed(uint64_t seed, uint32_t legacy)
+static struct world *started(uint64_t seed)
 {
     struct world *world = world_new(&(struct world_options){.node_count = NODES, .seed = seed});
     CU_ASSERT_PTR_NOT_NULL_FATAL(world);
     CU_ASSERT_PTR_NOT_NULL_FATAL(records_new(world));
-    for (uint32_t i = 0; i < NODES; i++) {
-        world->nodes[i].is_legacy = (legacy >> i & 1) != 0;
-    }
     world_start_all(world);
     world_run(world, 2000);
     gv_prng_init(&prng, seed);
@@ -30,15 +26,10 @@ static struct world *started_mixed(uint64_t seed, uint32_t legacy)
     return world;
 }
 
-static struct world *started(uint64_t seed)
-{
-    return started_mixed(seed, 0);
-}
-
 /* Every record has arrived, and all lifetimes are over. */
-static struct world *settled(uint32_t legacy)
+static struct world *settled(void)
 {
-    struct world *world = started_mixed(1, legacy);
+    struct world *world = started(1);
     world_run(world, 4000);
     CU_ASSERT(records_check(world->records, 0));
     return world;
@@ -113,7 +104,7 @@ static void slip_shared_record(struct world *world, uint32_t i, const struct rec
 static void a_wrong_node_record_of_any_kind_is_found(void)
 {
     for (uint32_t row = 0; row < RECORD_NODE_KINDS; row++) {
-        struct world *world = settled(1U << 3);
+        struct world *world = settled();
         slip_node_record(world, 0, 1, &record_node_kinds[row]);
         CU_ASSERT_FALSE(records_check(world->records, 100));
         CU_ASSERT(reports(world, "n00 has not heard what n01 says"));
@@ -136,7 +127,7 @@ static void an_older_record_that_replaces_a_newer_one_is_found(void)
 static void a_shared_record_of_any_kind_that_one_node_lacks_is_found(void)
 {
     for (uint32_t row = 0; row < RECORD_SHARED_KINDS; row++) {
-        struct world *world = settled(1U << 0);
+        struct world *world = settled();
         slip_shared_record(world, 2, &record_shared_kinds[row], UINT64_MAX);
         CU_ASSERT_FALSE(records_check(world->records, 100));
         CU_ASSERT(reports(world, "and n02 differ in shared records"));
@@ -147,7 +138,7 @@ static void a_shared_record_of_any_kind_that_one_node_lacks_is_found(void)
 
 static void a_value_that_differs_under_one_version_is_found(void)
 {
-    struct world *world = settled(0);
+    struct world *world = settled();
     for (uint32_t i = 0; i < NODES; i++) {
         struct gv_shared_record record = {.kind = GV_KIND_WORKER,
                                           .key = gv_slice_text(world_worker_url(0)),
@@ -161,34 +152,9 @@ static void a_value_that_differs_under_one_version_is_found(void)
     world_free(world);
 }
 
-static void a_shared_record_that_all_nodes_have_lost_is_found(void)
-{
-    struct world *world = settled(0);
-    records_pin(world->records);
-    for (uint32_t i = 0; i < NODES; i++) {
-        world_kill(world, i);
-    }
-    world_start_all(world);
-    CU_ASSERT_FALSE(records_check(world->records, 3000));
-    CU_ASSERT(reports(world, "has lost a shared record"));
-    world_free(world);
-}
-
-static void a_new_kind_at_a_legacy_node_is_found(void)
-{
-    struct world *world = settled(1U << 3);
-    slip_node_record(world, 3, 1, &record_node_kinds[RECORD_ROW_UNKNOWN_NODE]);
-    CU_ASSERT(reports(world, "n03 got a record that it cannot have"));
-    world_free(world);
-    world = settled(1U << 3);
-    slip_shared_record(world, 3, &record_shared_kinds[RECORD_ROW_UNKNOWN_SHARED], UINT64_MAX);
-    CU_ASSERT(reports(world, "n03 got a record that it cannot have"));
-    world_free(world);
-}
-
 static void a_record_that_ends_early_or_late_is_found(void)
 {
-    struct world *world = settled(0);
+    struct world *world = settled();
     records_write_each_kind(world->records, &prng, 1);
     CU_ASSERT(records_check_lifetimes(world->records));
 
@@ -200,7 +166,7 @@ static void a_record_that_ends_early_or_late_is_found(void)
     CU_ASSERT(reports(world, "n00 has not heard what n01 says: KeptPlaces"));
     world_free(world);
 
-    world = settled(0);
+    world = settled();
     records_write_each_kind(world->records, &prng, 1);
     world_run(world, 50);
     gv_gossip_forget_key(world->nodes[0].engine, GV_KIND_KEPT_PLACES,
@@ -233,7 +199,5 @@ GV_SUITE("sim/records", GV_CASE(records_reach_all_nodes_and_loads_vanish_with_th
          GV_CASE(an_older_record_that_replaces_a_newer_one_is_found),
          GV_CASE(a_shared_record_of_any_kind_that_one_node_lacks_is_found),
          GV_CASE(a_value_that_differs_under_one_version_is_found),
-         GV_CASE(a_shared_record_that_all_nodes_have_lost_is_found),
-         GV_CASE(a_new_kind_at_a_legacy_node_is_found),
          GV_CASE(a_record_that_ends_early_or_late_is_found),
          GV_CASE(a_repeated_prompt_is_touched_on_all_nodes))

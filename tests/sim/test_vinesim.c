@@ -20,9 +20,8 @@
     "cut,partition,oneway,crash,restart,pause,duplicate,evict,overrun,corrupt,hostile,slow,clock," \
     "disk,twin,pair,lossy,notcp,noudp,mtu,nat,delay,reuse,records,few,mixed"
 
-static struct release_counts run_seeds(struct sim_options options, uint64_t first, uint64_t last)
+static void run_seeds(struct sim_options options, uint64_t first, uint64_t last)
 {
-    struct release_counts counts = {0};
     for (uint64_t seed = first; seed <= last; seed++) {
         struct sim_result result;
         sim_run(&options, seed, &result);
@@ -34,9 +33,7 @@ static struct release_counts run_seeds(struct sim_options options, uint64_t firs
         }
         CU_ASSERT_FALSE(result.failed);
         GV_ASSERT_THAT(result.operations, >, 0);
-        releases_add_counts(&counts, &result.releases);
     }
-    return counts;
 }
 
 static void all_nodes_agree_after_random_faults(void)
@@ -78,26 +75,6 @@ static void listed_workers_stay_and_others_go_amid_random_faults(void)
     options.node_count = 34; /* lists are relayed */
     options.seconds = 10;
     run_seeds(options, 1, LIST_SEEDS / 100);
-}
-
-static void two_releases_agree_amid_random_faults(void)
-{
-    struct sim_options options = {.seconds = 20, .loss = -1, .faults = SIM_ALL | SIM_OLD};
-    struct release_counts counts = run_seeds(options, 1, SEEDS * 3 / 10);
-    GV_ASSERT_THAT(counts.late_joins, >, 0);
-    GV_ASSERT_THAT(counts.upgrades, >, 0);
-    GV_ASSERT_THAT(counts.rollbacks, >, 0);
-    options.lists = true;
-    run_seeds(options, 1, LIST_SEEDS / 5);
-}
-
-static void two_releases_agree_in_a_mesh_that_relays(void)
-{
-    struct sim_options options = {
-        .node_least = 36, .node_count = 48, .seconds = 8, .loss = -1, .faults = SIM_ALL | SIM_OLD};
-    run_seeds(options, 1, (LARGER_COUNT + 1) / 2);
-    options.lists = true;
-    run_seeds(options, 1, LIST_SEEDS / 300);
 }
 
 /* Regressions: each of these seeds has failed because of another bug. */
@@ -201,7 +178,6 @@ static void one_seed_gives_one_run_byte_for_byte(void)
 {
     struct sim_options options = {.seconds = 20, .loss = -1, .faults = SIM_ALL};
     for (uint64_t seed = 500; seed < 505; seed++) {
-        options.faults ^= SIM_OLD;
         struct sim_result once, again, other;
         sim_run(&options, seed, &once);
         sim_run(&options, seed, &again);
@@ -219,8 +195,6 @@ static void faults_are_parsed_by_name(void)
     CU_ASSERT_EQUAL(faults, (uint32_t)(SIM_FAULT_CUT | SIM_FAULT_PAUSE));
     CU_ASSERT(faults_parse(ALL_NAMES, &faults));
     CU_ASSERT_EQUAL(faults, (uint32_t)SIM_ALL);
-    CU_ASSERT(faults_parse("all,old", &faults));
-    CU_ASSERT_EQUAL(faults, (uint32_t)(SIM_ALL | SIM_OLD));
     CU_ASSERT_FALSE(faults_parse("cut,rain", &faults));
 }
 
@@ -228,9 +202,7 @@ GV_SUITE("sim/vinesim", GV_CASE(all_nodes_agree_after_random_faults),
          GV_CASE(larger_clusters_agree_after_random_faults),
          GV_CASE(connected_nodes_share_all_their_state_while_faults_last),
          GV_CASE(listed_workers_stay_and_others_go_amid_random_faults),
-         GV_CASE(two_releases_agree_amid_random_faults),
-         GV_CASE(two_releases_agree_in_a_mesh_that_relays), GV_CASE(seeds_that_found_a_bug_pass),
-         GV_CASE(seeds_that_converged_late_take_seconds),
+         GV_CASE(seeds_that_found_a_bug_pass), GV_CASE(seeds_that_converged_late_take_seconds),
          GV_CASE(logs_alone_deliver_every_operation),
          GV_CASE(without_faults_no_node_is_declared_dead),
          GV_CASE(nodes_paused_for_two_seconds_are_not_declared_dead),

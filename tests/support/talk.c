@@ -263,7 +263,6 @@ static void read_response(int fd, struct gv_reply *reply)
     } else {
         read_plain(&input, at, reply);
     }
-    /* Releases up to 0.4.0 say "The answer is incomplete". */
     reply->is_cut = strstr(reply->body, " is incomplete: ") != NULL;
     reply->has_end = reply->whole;
     reply->whole = reply->whole && !reply->is_cut;

@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
 """tools/lint/wire.py: `buf breaking` finds no change that breaks the wire format of the mesh.
 
-The files of the working tree are compared with each release of tools/build-releases, and with each state that was
-committed since the last of them. So a break is found even if other commits follow it. If an unreleased state
+The files of the working tree are compared with each release of tools/build-releases from 0.7.0 on, and with each state
+that was committed since the last of them. So a break is found even if other commits follow it. If an unreleased state
 is broken on purpose, that commit's message has a line "Wire-Break: REASON", and the states before it no longer count.
 
 What the history lacks is skipped, with a line that says so. buf is installed into build/ once, from its makers' npm
 package. Ends with "wire: N passed, N failed".
 """
 
-import copy
 import json
 import os
 import re
@@ -24,21 +23,13 @@ ROOT = Path(__file__).resolve().parents[2]
 BUF_VERSION = "1.75.0"
 BUF_FOLDER = ROOT / "build" / f"buf-{BUF_VERSION}"
 BUF = BUF_FOLDER / "node_modules/.bin/buf"
-FOLDERS = ("proto", "src/gossip/legacy")
+OLDEST_PEER = (0, 7, 0)  # as GV_OLDEST_PEER: a node refuses earlier releases
 
 # WIRE alone is too weak here. It allows a wider type, which older nodes would truncate. It does not see two fields or
 # kinds swap their numbers, which only their names show. And no field refers to the message of a kind, so that one could
 # be replaced unnoticed. No rule is about files, so a message may move between them.
 RULES = """WIRE FIELD_SAME_TYPE FIELD_SAME_CARDINALITY FIELD_SAME_NAME ENUM_VALUE_SAME_NAME
     PACKAGE_NO_DELETE PACKAGE_MESSAGE_NO_DELETE PACKAGE_ENUM_NO_DELETE""".split()
-
-# Of these messages, legacy.proto has only the fields that differ from those of proto/.
-PARTIAL = ("Message", "Digest")
-# Fields that have the same bytes as in releases up to 0.4.0, but another type: today's, and that of those releases.
-RETYPED = {
-    ("NodeState", "list"): ("TYPE_BYTES", {"type": "TYPE_MESSAGE", "typeName": ".mesh.WorkerList"}),
-    ("TreeOp", "reason"): ("TYPE_ENUM", {"type": "TYPE_UINT32"}),
-}
 
 Sources = Mapping[str, str]  # the text of each .proto file, by its name without the folder
 Image = dict[str, Any]  # what `buf build` makes of them: a FileDescriptorSet in JSON
@@ -71,32 +62,6 @@ def build(sources: Sources) -> Image:
     return image
 
 
-def definitions(image: Image, package: str, sort: str) -> dict[str, Any]:
-    return {item["name"]: item for file in image["file"] if file["package"] == package for item in file.get(sort, [])}
-
-
-def as_old_nodes_see_it(image: Image) -> Image:
-    """The format of a session without TYPED_RECORDS: proto/ with legacy.proto laid over it, as one file."""
-    image = copy.deepcopy(image)
-    messages = definitions(image, "mesh", "messageType")
-    for name, message in definitions(image, "legacy", "messageType").items():
-        if name in PARTIAL:
-            numbers = {field["number"] for field in message["field"]}
-            message["field"] += [field for field in messages[name]["field"] if field["number"] not in numbers]
-        messages[name] = message
-    for name, message in messages.items():
-        for field in message.get("field", []):
-            today, released = RETYPED.get((name, field["name"]), (None, {}))
-            if field["type"] == today:
-                field.pop("typeName", None)
-                field.update(released)
-            if "typeName" in field:
-                field["typeName"] = field["typeName"].replace(".legacy.", ".mesh.")
-    enums = definitions(image, "mesh", "enumType")
-    file = {"name": "mesh.proto", "package": "mesh", "syntax": "proto3"}
-    return {"file": [{**file, "messageType": list(messages.values()), "enumType": list(enums.values())}]}
-
-
 def numbers_in(scope: str, items: list[Any]) -> Iterator[tuple[str, int]]:
     for item in items:
         name = f"{scope}.{item['name']}"
@@ -116,8 +81,6 @@ def numbers_of(image: Image) -> dict[str, int]:
 
 def breaks(new: Image, old: Image) -> list[str]:
     """What a node with the format `old` would misread."""
-    if not definitions(old, "mesh", "enumType").get("Feature"):
-        new = as_old_nodes_see_it(new)
     config = json.dumps({"version": "v2", "breaking": {"use": RULES}})
     files = {"new.json": json.dumps(new), "old.json": json.dumps(old)}
     result = buf(files, "breaking", "new.json", "--against", "old.json", "--config", config, "--error-format", "json")
@@ -139,12 +102,12 @@ def git(root: Path, *words: str) -> str | None:
 
 
 def working_sources(root: Path) -> Sources:
-    return {path.name: path.read_text("utf-8") for folder in FOLDERS for path in (root / folder).glob("*.proto")}
+    return {path.name: path.read_text("utf-8") for path in (root / "proto").glob("*.proto")}
 
 
 def committed_sources(root: Path, commit: str) -> Sources:
     """Empty: the history lacks the commit."""
-    paths = (git(root, "ls-tree", "-r", "--name-only", commit, "--", *FOLDERS) or "").split()
+    paths = (git(root, "ls-tree", "-r", "--name-only", commit, "--", "proto") or "").split()
     return {Path(path).name: git(root, "show", f"{commit}:{path}") or "" for path in paths if path.endswith(".proto")}
 
 
@@ -159,7 +122,7 @@ def releases(root: Path) -> dict[str, str]:
 def unreleased_commits(root: Path, last_release: str) -> list[str]:
     """Those that have changed the format, the newest first. In a shallow clone, the oldest commit is one of them."""
     since = [f"^{last_release}"] if git(root, "cat-file", "-e", last_release) is not None else []
-    log = git(root, "log", "-z", "--format=%h %B", "HEAD", *since, "--", *(f"{folder}/*.proto" for folder in FOLDERS))
+    log = git(root, "log", "-z", "--format=%h %B", "HEAD", *since, "--", "proto/*.proto")
     commits = []
     for entry in filter(None, (log or "").split("\0")):
         commits.append(entry.split()[0])
@@ -171,7 +134,8 @@ def unreleased_commits(root: Path, last_release: str) -> list[str]:
 def baselines(root: Path) -> Iterator[tuple[str, Sources]]:
     released = releases(root)
     for version, commit in released.items():
-        yield f"release {version}", committed_sources(root, commit)
+        if tuple(map(int, version.split("."))) >= OLDEST_PEER:
+            yield f"release {version}", committed_sources(root, commit)
     if git(root, "rev-parse", "HEAD") is None:
         yield "the last commit", {}
     for commit in unreleased_commits(root, list(released.values())[-1]):

@@ -37,17 +37,6 @@ BREAKS: list[tuple[str, list[Edit]]] = [
     ("ENUM_VALUE_SAME_NAME", [("records", "DRAIN = 2;", "DRAIN = 3;"), ("records", "REMOVAL = 3;", "REMOVAL = 2;")]),
     ("PACKAGE_MESSAGE_NO_DELETE", [("shared_records", "message Setting {", "message Option {")]),
 ]
-# These concern sessions with releases up to 0.4.0, whose messages are in both packages today.
-BREAKS_OF_OLD_FORMS: list[tuple[str, list[Edit]]] = [
-    ("SAME_NUMBER", [("legacy", "count = 2;", "count = 900; reserved 2;")]),
-    ("SAME_NUMBER", [("legacy", "settings = 20;", "settings = 900;")]),
-    ("FIELD_SAME_TYPE", [("legacy", "fixed64 workers = 3;", "uint64 workers = 3;")]),
-    ("FIELD_SAME_TYPE", [("anti_entropy", "uint64 sent = 4;", "fixed64 sent = 4;")]),
-    ("FIELD_SAME_TYPE", [("tries", "RemoveReason reason = 5;", "sint32 reason = 5;")]),
-    ("FIELD_SAME_CARDINALITY", [("legacy", "repeated Health healths", "Health healths")]),
-    ("FIELD_NO_DELETE_UNLESS_NUMBER_RESERVED", [("legacy", "bool unprobed = 17;", "")]),
-    ("ENUM_VALUE_NO_DELETE_UNLESS_NUMBER_RESERVED", [("membership", "NACK = 3;", "")]),
-]
 COMPATIBLE: list[Edit] = [
     ("records", "DRAIN = 2;", "DRAIN = 2; NOVELTY = 900;"),
     ("shared_records", "message Drain {}", "message Drain { string why = 900; } message Novelty { bool on = 1; }"),
@@ -69,25 +58,14 @@ def edited(edits: list[Edit]) -> wire.Sources:
 
 
 class Rules(unittest.TestCase):
-    def assert_refused(self, cases: list[tuple[str, list[Edit]]], old: wire.Image) -> None:
-        for rule, edits in cases:
+    def test_each_sort_of_break_is_refused(self) -> None:
+        old = wire.build(TODAY)
+        for rule, edits in BREAKS:
             with self.subTest(edits):
                 self.assertIn(rule, [line.split(":")[0] for line in wire.breaks(wire.build(edited(edits)), old)])
 
-    def test_each_sort_of_break_is_refused(self) -> None:
-        self.assert_refused(BREAKS, wire.build(TODAY))
-
     def test_additions_reserved_deletions_and_moves_are_accepted(self) -> None:
         self.assertEqual(wire.breaks(wire.build(edited(COMPATIBLE)), wire.build(TODAY)), [])
-
-    def test_only_breaks_of_the_old_forms_are_refused_against_a_release(self) -> None:
-        release = wire.committed_sources(wire.ROOT, wire.releases(wire.ROOT)["0.4.0"])
-        if not release:
-            print("ok 1 - breaks of the old forms # SKIP the history lacks release 0.4.0")
-            self.skipTest("no history")
-        old = wire.build(release)
-        self.assert_refused(BREAKS_OF_OLD_FORMS, old)
-        self.assertEqual(wire.breaks(wire.build(edited(COMPATIBLE)), old), [])
 
 
 class History(unittest.TestCase):
@@ -107,7 +85,7 @@ class History(unittest.TestCase):
         return subprocess.check_output(["git", *settings, *words], cwd=self.root, stderr=subprocess.PIPE, text=True)
 
     def write(self, fields: str) -> None:
-        text = f'syntax = "proto3"; package mesh; enum Feature {{ NONE = 0; }} message M {{ {fields} }}'
+        text = f'syntax = "proto3"; package mesh; message M {{ {fields} }}'
         (self.root / "proto/mesh.proto").write_text(text)
 
     def commit(self, fields: str, message: str = "change") -> None:
@@ -134,6 +112,13 @@ class History(unittest.TestCase):
         self.assert_check(0, "3 passed, 0 failed")
         self.commit("string a = 1; string b = 2;", "change\n\nWire-Break: a is a text")
         self.assert_check(1, "not ok 2 - the format of release 1.0.0")
+
+    def test_a_release_that_nodes_refuse_does_not_count(self) -> None:
+        first = self.git("rev-parse", "HEAD").strip()
+        self.commit("string a = 1;")
+        last = self.git("rev-parse", "HEAD").strip()
+        (self.root / "tools/build-releases").write_text(f"commits=([0.6.0]={first} [0.7.0]={last})")
+        self.assert_check(0, "ok 2 - the format of release 0.7.0\nwire: 2 passed")
 
     def test_a_shallow_clone_has_its_last_commit_and_an_archive_nothing(self) -> None:
         self.commit("uint32 a = 1; uint32 b = 2;")

@@ -91,7 +91,7 @@ static bool inject_restart(struct fault_injector *injector, uint32_t i, uint32_t
     uint32_t before = injector->world->up_count;
     world_heal(injector->world);
     for (uint32_t at = 0; at < injector->node_count; at++) {
-        releases_start(&injector->releases, at);
+        world_start(injector->world, at);
     }
     return injector->world->up_count > before;
 }
@@ -167,11 +167,10 @@ static const struct fault faults[] = {{"cut", SIM_FAULT_CUT, inject_cut},
                                       {"records", SIM_RECORDS, NULL},
                                       {"few", SIM_FEW_SEEDS, NULL},
                                       {"mixed", SIM_MIXED, NULL},
-                                      {"old", SIM_OLD, NULL},
                                       {"all", SIM_ALL, NULL}};
 #define NAME_COUNT (sizeof faults / sizeof faults[0])
 static_assert(SIM_FAULTS == (1 << PASSING_COUNT) - 1 &&
-                  (SIM_FAULTS | SIM_LASTING) == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 28,
+                  (SIM_FAULTS | SIM_LASTING) == (1 << SIM_FAULT_COUNT) - 1 && NAME_COUNT == 27,
               "faults come first, each at the index of its bit");
 
 /* One of the `count` faults from index `first` on. */

@@ -4,7 +4,7 @@
 #ifndef VINESIM_FAULTS_H
 #define VINESIM_FAULTS_H
 
-#include "releases.h"
+#include "world.h"
 
 enum sim_fault {
     SIM_FAULT_CUT = 1 << 0,       /* sessions are reset, messages on their way are lost */
@@ -37,8 +37,7 @@ enum sim_fault {
     SIM_RECORDS = 1 << 23,   /* records of all kinds change; prompts recur */
     SIM_FEW_SEEDS = 1 << 24, /* in half of the runs a node has two seeds, not all nodes */
     SIM_MIXED = 1 << 25,     /* each run has only some of the faults; a quarter has no loss */
-    SIM_ALL = (1 << 26) - 1,
-    SIM_OLD = 1 << 26 /* nodes have two releases (releases.h); only when it is named */
+    SIM_ALL = (1 << 26) - 1
 };
 #define SIM_FAULT_COUNT 23
 
@@ -48,7 +47,6 @@ struct fault_injector {
     struct gv_prng lasting_prng; /* so that a seed has the same other faults without these */
     uint32_t enabled;    /* enum sim_fault, or-ed; at least one bit of SIM_FAULTS to inject */
     uint32_t node_count; /* at least 2 */
-    struct releases releases;
     /* How often each fault, by its bit, had an effect. A fault that is a property of the whole run
      * (duplicate, evict, overrun, corrupt) counts 1 if the run has it. */
     uint64_t injected[SIM_FAULT_COUNT];

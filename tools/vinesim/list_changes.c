@@ -48,7 +48,7 @@ static void restart_in_order(struct run *run)
     uint32_t node = draw(run, run->faults->node_count);
     world_leave(run->faults->world, node);
     lists_run(run->lists, draw(run, 2 * SETTLE_MS));
-    releases_start(&run->faults->releases, node);
+    world_start(run->faults->world, node);
 }
 
 static void pass_time(struct run *run, uint64_t ms, bool has_faults)
@@ -56,9 +56,6 @@ static void pass_time(struct run *run, uint64_t ms, bool has_faults)
     for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += STEP_MS) {
         if (draw(run, CHANGE_ONE_IN) == 0) {
             change(run);
-        }
-        if (has_faults) {
-            releases_step(&run->faults->releases, STEP_MS);
         }
         if (has_faults && (run->faults->enabled & SIM_FAULTS) != 0 &&
             draw(run, FAULT_ONE_IN) == 0) {
@@ -82,13 +79,13 @@ uint64_t list_changes_run(struct fault_injector *faults, uint32_t seconds)
     for (uint32_t i = 0; i < faults->node_count * 2; i++) {
         change(&run);
     }
-    releases_start_first(&faults->releases);
+    world_start_all(world);
     for (uint32_t round = 0; round < ROUNDS; round++) {
         pass_time(&run, (uint64_t)seconds * 1000, true);
         world_heal(world);
         for (uint32_t i = 0; i < faults->node_count; i++) {
             if (i == 0 || draw(&run, 3) > 0) {
-                releases_start(&faults->releases, i);
+                world_start(world, i);
             }
         }
         lists_run(run.lists, QUIET_MS);

@@ -10,8 +10,7 @@
 /* The faults under which the times of world/lists.h hold. */
 #define LIST_CHANGES_FAULTS                                                                        \
     (SIM_FAULT_CUT | SIM_FAULT_PARTITION | SIM_FAULT_ONEWAY | SIM_FAULT_CRASH |                    \
-     SIM_FAULT_RESTART | SIM_FAULT_PAUSE | SIM_FAULT_DUPLICATE | SIM_FAULT_DISK | SIM_MIXED |      \
-     SIM_OLD)
+     SIM_FAULT_RESTART | SIM_FAULT_PAUSE | SIM_FAULT_DUPLICATE | SIM_FAULT_DISK | SIM_MIXED)
 
 /** Start the nodes, have faults for `seconds` twice, and end without any. Returns the number of
  * changes. Aborts when out of memory. */

@@ -95,8 +95,7 @@ static const struct flag flags[] = {
      "nodes must agree: pair, lossy, notcp, noudp, mtu, nat, delay, reuse; and besides: records "
      "(records "
      "of all kinds change), few (a node may know two seeds only), mixed (each run has some of the "
-     "faults, a quarter of them no loss). Only if named, as in all,old: old (some nodes speak as "
-     "0.4.0 and may join late; restarts upgrade nodes and roll them back)",
+     "faults, a quarter of them no loss)",
      .text = &given.faults, .read = read_faults, .takes = "all, none, or names between commas"},
     {"--pauses",
      "instead of faults: at any moment 1 % of the nodes stand still for 2 s; any death fails the "

@@ -140,15 +140,14 @@ static uint32_t draw_faults(struct gv_prng *prng, uint32_t bits)
     return some;
 }
 
-/* The lasting faults of `bits` that a run does without. Old releases admit strangers. */
+/* The lasting faults that a run with `bits` does without. */
 static uint32_t draw_left_out(struct gv_prng *prng, uint32_t bits)
 {
-    uint32_t left_out = (bits & SIM_OLD) != 0 ? SIM_FAULT_REUSE : 0;
-    if ((bits & SIM_MIXED) != 0) {
-        bool has_some = gv_prng_below(prng, LASTING_RUNS_ONE_IN) == 0;
-        left_out |= has_some ? (uint32_t)gv_prng_next(prng) : UINT32_MAX;
+    if ((bits & SIM_MIXED) == 0) {
+        return 0;
     }
-    return left_out & SIM_LASTING;
+    bool has_some = gv_prng_below(prng, LASTING_RUNS_ONE_IN) == 0;
+    return (has_some ? (uint32_t)gv_prng_next(prng) : UINT32_MAX) & SIM_LASTING;
 }
 
 static double draw_loss(const struct sim_options *options, struct sim *sim)
@@ -171,7 +170,7 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
     faults->node_count = least == 0 ? most : least + draw(sim, most - least + 1);
     faults->enabled = (options->faults & SIM_MIXED) != 0 ? draw_faults(&sim->extra, options->faults)
                                                          : options->faults;
-    faults->enabled &= options->lists ? LIST_CHANGES_FAULTS : SIM_ALL | SIM_OLD;
+    faults->enabled &= options->lists ? LIST_CHANGES_FAULTS : SIM_ALL;
     faults->enabled &= ~draw_left_out(&faults->lasting_prng, faults->enabled);
     faults->enabled &= options->pauses ? ~(uint32_t)SIM_LASTING : UINT32_MAX;
     uint32_t has = faults->enabled;
@@ -200,10 +199,6 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
     struct world *world = world_new(&made);
     bool has_records = (has & SIM_RECORDS) != 0 && !options->pauses;
     faults->world = world;
-    faults->releases.world = world;
-    if (world != NULL && (has & SIM_OLD) != 0 && !options->pauses) {
-        releases_mix(&faults->releases, seed, (uint64_t)options->seconds * 1000);
-    }
     return world == NULL || (has_records && records_new(world) == NULL) ? NULL : world;
 }
 
@@ -232,7 +227,7 @@ static void end_faults(struct sim *sim)
         bool is_down = world_holders(world, i, NULL) == 0;
         bool is_seed = world->options.knows_few && i % (sim->faults.node_count / 2) == 0;
         if (is_down && (draw(sim, 100) < RESTART_SHARE_PCT || is_seed)) {
-            releases_start(&sim->faults.releases, i);
+            world_start(world, i);
         }
     }
     world_note(world, "the weather stops");
@@ -270,12 +265,6 @@ static bool settle_watermarks(struct world *world)
     return world_check_converges(world, CONVERGE_MS, &took_ms);
 }
 
-static uint64_t records_ms(const struct sim *sim)
-{
-    bool may_relay = sim->faults.node_count > GV_DIRECT_MEMBERS_MAX;
-    return sim->faults.releases.is_mixed && may_relay ? RECORDS_REPEAT_MS : RECORDS_MS;
-}
-
 /* Records with a lifetime have ended by now, so that only new ones show that they arrive. */
 static bool check_new_records(struct sim *sim)
 {
@@ -284,21 +273,7 @@ static bool check_new_records(struct sim *sim)
         uint32_t node = (uint32_t)gv_prng_below(&sim->extra, sim->faults.node_count);
         records_write_each_kind(records, &sim->extra, node);
     }
-    return records_check_lifetimes(records) && records_check(records, records_ms(sim));
-}
-
-/* An upgrade loses no shared record, and afterwards the new kinds are everywhere. */
-static bool check_upgrade(struct sim *sim)
-{
-    struct world *world = sim->world;
-    uint64_t took_ms;
-    if (world->up_count > 1) {
-        records_pin(world->records);
-    }
-    releases_upgrade_all(&sim->faults.releases);
-    return records_check(world->records, records_ms(sim)) &&
-           world_check_converges(world, CONVERGE_MS, &took_ms) && world_check_no_gap(world) &&
-           world_check_quiet(world, QUIET_MS);
+    return records_check_lifetimes(records) && records_check(records, RECORDS_MS);
 }
 
 /* A link shows that its MTU is small only when it stalls, so a node may try all of them in turn. */
@@ -309,7 +284,7 @@ static bool check_shared(struct sim *sim)
     uint64_t stalls_ms = may_stall ? (uint64_t)sim->faults.node_count * GV_STUCK_SESSION_MS : 0;
     uint64_t took_ms;
     return world_check_converges(world, SPREAD_MS + stalls_ms, &took_ms) &&
-           (world->records == NULL || records_check(world->records, records_ms(sim) + stalls_ms));
+           (world->records == NULL || records_check(world->records, RECORDS_MS + stalls_ms));
 }
 
 static uint64_t count_suspicions(const struct world *world)
@@ -384,14 +359,14 @@ static void check_invariants(struct sim *sim, struct sim_result *result)
                 check_connected(sim, within_ms > DETOURS_MS ? within_ms : DETOURS_MS);
     good = good && world_check_converges(world, within_ms, &more_ms);
     result->converged_ms = clocks_ms + more_ms;
-    good = good && (world->records == NULL || records_check(world->records, records_ms(sim)));
+    good = good && (world->records == NULL || records_check(world->records, RECORDS_MS));
     good = good && world_check_no_gap(world) && world_check_no_resurrection(world) &&
            world_check_watermarks(world) && world_check_replay(world);
     good = good && settle_watermarks(world) && world_check_caps(world) &&
            world_check_watermarks(world);
     good = good && world_check_quiet(world, QUIET_MS);
     if (good && world->records != NULL) {
-        good = check_new_records(sim) && (!sim->faults.releases.is_mixed || check_upgrade(sim));
+        good = check_new_records(sim);
     }
     result->failed = !good || world->wrong[0] != '\0';
 }
@@ -418,7 +393,7 @@ static void report(struct world *world, struct sim_result *result)
 
 static void run_operations(struct sim *sim, const struct sim_options *options)
 {
-    releases_start_first(&sim->faults.releases);
+    world_start_all(sim->world);
     world_run(sim->world, options->pauses ? UNDISTURBED_MS : 500);
     for (uint32_t ms = 0; ms < options->seconds * 1000; ms += STEP_MS) {
         if (!options->pauses || ms % PAUSES_OPERATION_MS == 0) {
@@ -433,7 +408,6 @@ static void run_operations(struct sim *sim, const struct sim_options *options)
         if (ms % 1000 == 0) {
             world_renew_blocks(sim->world);
         }
-        releases_step(&sim->faults.releases, STEP_MS);
         world_run(sim->world, STEP_MS);
         check_clocks(sim, ms);
     }
@@ -458,7 +432,6 @@ void sim_run(const struct sim_options *options, uint64_t seed, struct sim_result
     }
     check_invariants(&sim, result);
     memcpy(result->injected, sim.faults.injected, sizeof result->injected);
-    result->releases = sim.faults.releases.counts;
     report(sim.world, result);
     result->operations += change_count;
     world_free(sim.world);

@@ -29,7 +29,6 @@ struct sim_result {
     uint64_t repaired; /* operations that only a comparison of live entries found missing */
     uint32_t nodes;
     uint64_t injected[SIM_FAULT_COUNT]; /* as in struct fault_injector */
-    struct release_counts releases;
     bool failed;
     char wrong[WORLD_LINE_BYTES];                   /* the violated invariant */
     char tail[WORLD_TRACE_LINES][WORLD_LINE_BYTES]; /* the last lines of the trace */

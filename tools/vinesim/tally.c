@@ -115,7 +115,6 @@ void tally_add(const struct arguments *arguments, struct tally *tally,
     for (uint32_t i = 0; i < SIM_FAULT_COUNT; i++) {
         tally->injected[i] += result->injected[i];
     }
-    releases_add_counts(&tally->releases, &result->releases);
     if (!result->failed) {
         gv_hist_add(&tally->converged, result->converged_ms);
         note_slow(tally, result);
@@ -146,20 +145,9 @@ static void print_faults(const struct tally *tally)
     printf("%s", all > 0 ? "\n" : "");
 }
 
-static void print_releases(const struct release_counts *counts)
-{
-    if (counts->legacy_nodes > 0) {
-        printf(
-            "vinesim: releases: %llu old nodes, %llu late joins, %llu upgrades, %llu rollbacks\n",
-            (unsigned long long)counts->legacy_nodes, (unsigned long long)counts->late_joins,
-            (unsigned long long)counts->upgrades, (unsigned long long)counts->rollbacks);
-    }
-}
-
 void tally_print(const struct tally *tally)
 {
     print_faults(tally);
-    print_releases(&tally->releases);
     printf("vinesim: %llu seeds, %llu failed, %llu operations, %llu events, converged p50 %llu ms, "
            "worst %llu ms (seed %llu), %llu false deaths\n",
            (unsigned long long)tally->done, (unsigned long long)tally->failed,

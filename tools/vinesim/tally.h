@@ -16,7 +16,6 @@ struct tally {
     uint64_t done, failed, operations, false_deaths, events;
     struct slow_seed slowest[SLOW_SEEDS]; /* the slowest first */
     uint64_t injected[SIM_FAULT_COUNT];
-    struct release_counts releases;
     struct gv_hist converged;
 };
 

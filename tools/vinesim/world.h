@@ -111,9 +111,8 @@ struct world_node {
     uint32_t keys;        /* identities used so far: one more for each lost state directory */
     uint64_t bytes_per_s; /* limit of each of its sessions; 0: none */
     bool draining;
-    bool is_behind_nat; /* see world/paths.h */
-    bool is_stranger;   /* see world_start_stranger() */
-    bool is_legacy;     /* it speaks only the forms of releases up to 0.4.0; set while it is down */
+    bool is_behind_nat;                          /* see world/paths.h */
+    bool is_stranger;                            /* see world_start_stranger() */
     enum gv_member_status sees[WORLD_NODES_MAX]; /* its view of the others */
     uint64_t sees_at_us[WORLD_NODES_MAX];
     uint64_t sees_incarnation[WORLD_NODES_MAX];
@@ -210,10 +209,6 @@ bool world_has_stranger(const struct world *world);
 uint32_t world_holders(const struct world *world, uint32_t i, uint32_t *slot);
 /** Node `i` loses its state directory: its key and its incarnation. False: it is running. */
 bool world_lose_disk(struct world *world, uint32_t i);
-/** Roll node `i`, which is down, back to release 0.4.0, or upgrade it. */
-void world_set_legacy(struct world *world, uint32_t i, bool is_legacy);
-/** Does a legacy node run? */
-bool world_has_legacy_node(const struct world *world);
 /** Set the wall clock of node `i` wrong by so much; 0: right again. */
 void world_set_clock(struct world *world, uint32_t i, int32_t wrong_by_ms);
 /** The product's check of once a second: when a clock that was wrong is right again, the stamps of

@@ -145,6 +145,10 @@ struct gv_gossip_store {
     /** A member is new, or its status, readiness or session has changed. */
     void (*member_changed)(void *owner, const struct gv_member *member);
 
+    /** A peer has told of a running node that is older than GV_OLDEST_PEER, which is not taken as a
+     * member. It is called each time that happens, and may be NULL. */
+    void (*member_refused)(void *owner, const struct gv_member *member);
+
     /**
      * Snapshot: get the next operation at `*cursor` (opaque; all zero to begin) whose stamp is at
      * least `since_stamp` and which is in `part` (NULL: all). Returns false at the end. Slices are
@@ -271,8 +275,7 @@ struct gv_gossip_options {
     uint64_t seed; /* of the engine's own random numbers */
     struct gv_gossip_signer signer;
     struct gv_seed_ids seed_ids;
-    bool expects_seeds;    /* gv_gossip_seeds() will be called: the node is not alone before */
-    uint64_t features_off; /* not announced, so that a simulator can have nodes of old releases */
+    bool expects_seeds; /* gv_gossip_seeds() will be called: the node is not alone before */
     const struct gv_gossip_detector *detector; /* copied; NULL: gv_gossip_detector_default */
 
     /* Intervals and limits. 0 means the default in brackets. */
@@ -329,7 +332,7 @@ struct gv_gossip_hello {
     char http_url[128];
     char version[24];
     struct gv_seed_ids seed_ids;
-    uint64_t started_ms; /* its first incarnation since it started; 0: not told */
+    uint64_t started_ms; /* its first incarnation since it started */
     uint64_t wall_ms;    /* 0: not told */
     uint64_t uptime_ms;
     bool synced, ready, left;
@@ -341,6 +344,12 @@ struct gv_gossip_hello {
      * GV_EFFECT_CONNECT, so that the engine knows which attempt succeeded. */
     struct gv_addr dialed;
 };
+
+/* The oldest release that a node forms a cluster with. */
+#define GV_OLDEST_PEER "0.7.0"
+
+/** Is this the HELLO of a node that is older than GV_OLDEST_PEER? The shell must refuse it. */
+bool gv_gossip_hello_is_too_old(const struct gv_gossip_hello *hello);
 
 /** Fill in the HELLO of this node. */
 void gv_gossip_hello(const struct gv_gossip *gossip, struct gv_gossip_hello *hello);

@@ -13,10 +13,10 @@
  *   3. A worker that the last node has taken off its list is removed at once. One whose nodes have
  *      gone is an orphan, and is removed after `settle_ms`, so that it outlasts their restart.
  *   4. The deletion of a worker that a live node lists is refuted, as a suspicion is in SWIM,
- *      unless an operator made it. It comes from a node that was cut off, or from an old version.
+ *      unless an operator made it. It comes from a node that was cut off.
  *
- * Nodes up to version 0.2.0 publish no list and may list anything. While one is a member, it votes
- * for the record as it is, and rule 3 applies only to workers that such a node has tried to delete.
+ * A member whose list is missing has only just joined, or is behind a faulty link, and may list
+ * anything. It votes for the record as it is, and rule 3 waits for it.
  *
  * A list names engines; the ranks of an engine ("url@3") count as listed with it. Records that an
  * operator wrote are left alone. An engine that never publishes a list applies none of the rules.
@@ -65,10 +65,6 @@ struct gv_reconciler_actions {
 void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_actions *actions,
                          struct gv_now now);
 
-/** Has a live member not sent its list? It is of version 0.2.0 or older, has only just joined,
- * or is behind a faulty link. */
-bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip);
-
 /** gv_gossip_find_shared() and gv_gossip_next_shared() for workers. */
 static inline const struct gv_shared_record *gv_gossip_find_worker(const struct gv_gossip *gossip,
                                                                    struct gv_slice url)
@@ -91,11 +87,8 @@ const struct gv_shared_record *gv_gossip_next_rank(const struct gv_gossip *gossi
 const struct gv_shared_record *gv_gossip_find_engine(const struct gv_gossip *gossip,
                                                      struct gv_slice url);
 
-/** Is `node` alive, and does it list the worker or publish no list? */
+/** Is `node` alive, and does it list the worker or is its list missing? */
 bool gv_gossip_may_list(const struct gv_gossip *gossip, const char *node, struct gv_slice url);
-
-/** Has a node of version 0.2.0 or older, which publishes no list, been a member for seconds? */
-bool gv_gossip_has_old_member(const struct gv_gossip *gossip);
 
 /* What stands for a worker in a list: hashes of its URL and of its engine's, which may be equal. */
 struct gv_worker_list_key {

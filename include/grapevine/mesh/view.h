@@ -16,7 +16,7 @@
     X(sessions_closed, "sessions that ended")                                                      \
     X(refused_cluster, "peers refused: another cluster id")                                        \
     X(refused_block, "peers refused: another block size")                                          \
-    X(refused_protocol, "peers refused: no common protocol version")                               \
+    X(refused_protocol, "peers refused: too old, or no common protocol version")                   \
     X(refused_key, "peers refused: another key, or none")                                          \
     X(refused_clock, "peers refused: the clocks differ by more than a day")                        \
     X(refused_stranger, "peers refused: of another cluster, at an address that a member had")      \
@@ -127,13 +127,10 @@ void gv_mesh_view_deinit(struct gv_mesh_view *view);
 
 /**
  * Copy the names of up to `room` live nodes that list the worker, in order; returns how many there
- * are. Nodes up to version 0.2.0 do not tell. Any thread.
+ * are. Any thread.
  */
 uint32_t gv_mesh_listers(struct gv_mesh *mesh, const char *url, char (*nodes)[GV_NODE_NAME_MAX],
                          uint32_t room);
-
-/** Is a live member of version 0.2.0 or older? Known some seconds after it joins. Any thread. */
-bool gv_mesh_has_old_member(struct gv_mesh *mesh);
 
 /** Do all members route to the data-parallel ranks of workers? */
 bool gv_mesh_routes_to_ranks(struct gv_mesh *mesh);

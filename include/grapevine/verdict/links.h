@@ -1,8 +1,7 @@
 /*
  * links.h - judges the links of the mesh by the health records that the nodes keep of them.
  *
- * `nodes` is as in judge.h; of each "status", only "members" and "mesh" are read. Nodes of 0.6.0
- * and earlier keep no records, so a link between two of them is not judged. Pure.
+ * `nodes` is as in judge.h; of each "status", only "members" and "mesh" are read. Pure.
  */
 #ifndef GV_VERDICT_LINKS_H
 #define GV_VERDICT_LINKS_H

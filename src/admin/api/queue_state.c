@@ -14,7 +14,6 @@
 enum state {
     STATE_ON = 0,
     STATE_OFF,
-    STATE_SUSPENDED,
     STATE_UNSIZED,
     STATE_COUNT
 };
@@ -25,8 +24,6 @@ static const struct {
 } states[STATE_COUNT] = {
     [STATE_ON] = {"on", ""},
     [STATE_OFF] = {"off", "Admission control is off (--admission): no request is queued."},
-    [STATE_SUSPENDED] = {"suspended", "Admission control is suspended while a node of version "
-                                      "0.2.0 or older is a member: no request is queued."},
     [STATE_UNSIZED] =
         {"unsized", "No worker has a prefix cache of a known size: admission control assumes one."},
 };
@@ -51,8 +48,6 @@ static struct admission admission_of(const struct gv_proxy_shared *shared)
     gv_registry_release(shared->registry, view);
     if (shared->queues == NULL || shared->config->admission_off != 0) {
         admission.state = STATE_OFF;
-    } else if (gv_queues_are_suspended(shared->queues)) {
-        admission.state = STATE_SUSPENDED;
     } else if (admission.ready_count > 0 && admission.unsized_count == admission.ready_count) {
         admission.state = STATE_UNSIZED;
     }
@@ -255,12 +250,11 @@ void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admi
 /* ---- metrics ---- */
 
 GV_METRIC(state_family, GAUGE, "gv_queue_state",
-          "1 for the state of admission control: on, off, suspended for an old node, or unsized "
-          "while no cache has a known size.",
+          "1 for the state of admission control: on, off, or unsized while no cache has a known "
+          "size.",
           .labels = {"state"},
-          .remark = "`off` means `--admission off`. While it is `suspended`, a node of version "
-                    "0.2.0 or older has been a member for 5 s, and nothing is queued. While it is "
-                    "`unsized`, admission control assumes a size.");
+          .remark = "`off` means `--admission off`. While it is `unsized`, admission control "
+                    "assumes a size.");
 GV_METRIC(waiting_family, GAUGE, "gv_queue_waiting",
           "Requests queued by admission control, at this node or in the whole cluster.",
           .labels = {"key", "class", "scope"},

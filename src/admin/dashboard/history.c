@@ -104,7 +104,7 @@ static json_t *merge_moment(const json_t *encoded, uint64_t age_ms, uint64_t ste
         return NULL;
     }
     json_t *json = gv_figures_describe(&per_second);
-    gv_token_times_describe(&times, true, json);
+    gv_token_times_describe(&times, json);
     json_object_set_new(json, "age_ms", json_integer((json_int_t)age_ms));
     json_object_set_new(json, "node_count", json_integer(node_count));
     set_levels(json, levels);

@@ -174,9 +174,8 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     const json_t *encoded = json_object_get(report, "token_times");
     struct gv_token_times times = {{{0}}};
     gv_token_times_add_encoded(&times, encoded, per_window);
-    gv_token_times_describe(&times, true, json_object_get(node, "traffic"));
+    gv_token_times_describe(&times, json_object_get(node, "traffic"));
     gv_token_times_add(&overview->token_times, &times, 1);
-    overview->lacks_token_times = overview->lacks_token_times || encoded == NULL;
     json_array_append_new(
         overview->model_times,
         json_pack("[O?, f]", json_object_get(report, "model_token_times"), per_window));
@@ -327,7 +326,7 @@ static void set_model_times(const struct gv_overview *overview, const char *mode
             gv_token_times_add_encoded(&times, encoded, json_number_value(json_array_get(part, 1)));
         }
     }
-    gv_token_times_describe(&times, !overview->lacks_token_times, traffic);
+    gv_token_times_describe(&times, traffic);
     gv_findings_describe_waits(overview->symptoms.waits,
                                model[0] != '\0' ? model : GV_MODEL_UNKNOWN, traffic);
 }
@@ -427,8 +426,7 @@ json_t *gv_overview_json(struct gv_overview *overview)
         gv_waiting_tenants_set(admission, overview->tenants);
         json_object_set_new(json, "admission", admission);
         json_object_set_new(json, "names", gv_mesh_model_rules(overview->parts->mesh));
-        gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
-                                json_object_get(json, "traffic"));
+        gv_token_times_describe(&overview->token_times, json_object_get(json, "traffic"));
         gv_findings_describe_waits(overview->symptoms.waits, NULL,
                                    json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);

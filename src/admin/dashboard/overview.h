@@ -36,7 +36,6 @@ struct gv_overview {
     json_t *model_times;  /* owned; of each report: [its "model_token_times", 1 / its seconds] */
     json_t *failed_rates; /* owned; by model, the requests per second that failed for clients */
     struct gv_token_times token_times; /* per second */
-    bool lacks_token_times; /* of a node of 0.2.0, so only `per_second` has all first tokens */
     struct gv_symptoms symptoms;
     uint32_t report_count;
 };

@@ -109,7 +109,6 @@ static json_t *alarms_json(const struct gv_admin_parts *parts, json_t *findings,
         return alarms;
     }
     for (enum gv_alarm alarm = 0; alarm < GV_ALARM_COUNT; alarm++) {
-        /* Nodes up to version 0.4.0 learn of wrong clocks only from this warning. */
         if (view.alarms[alarm] && alarm != GV_ALARM_ALONE && alarm != GV_ALARM_LINK_FAILING) {
             add_alarm(alarms, alarm == GV_ALARM_CLOCKS_DIFFER ? "warning" : "notice",
                       gv_alarm_text(alarm));

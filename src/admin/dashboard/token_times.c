@@ -92,13 +92,11 @@ static void set_known(json_t *traffic, const char *name, double ms)
     }
 }
 
-void gv_token_times_describe(const struct gv_token_times *times, bool with_first, json_t *traffic)
+void gv_token_times_describe(const struct gv_token_times *times, json_t *traffic)
 {
     const double *between = times->of[GV_TOKEN_TIME_BETWEEN];
-    if (with_first) {
-        set_known(traffic, "first_token_p50_ms", first_token_ms(times, 0.5));
-        set_known(traffic, "first_token_p95_ms", first_token_ms(times, 0.95));
-    }
+    set_known(traffic, "first_token_p50_ms", first_token_ms(times, 0.5));
+    set_known(traffic, "first_token_p95_ms", first_token_ms(times, 0.95));
     set_known(traffic, "between_tokens_p50_ms", quantile_ms(between, 0.5));
     set_known(traffic, "between_tokens_p95_ms", quantile_ms(between, 0.95));
 }

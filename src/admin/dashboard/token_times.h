@@ -38,8 +38,8 @@ json_t *gv_token_times_encode(const struct gv_token_times *counts);
 /** Add `factor` times the encoded counts; values that are no counts are ignored. */
 void gv_token_times_add_encoded(struct gv_token_times *times, const json_t *json, double factor);
 
-/** Set the known percentiles in `traffic`; those of the first token only if `with_first`. */
-void gv_token_times_describe(const struct gv_token_times *times, bool with_first, json_t *traffic);
+/** Set the known percentiles in `traffic`. */
+void gv_token_times_describe(const struct gv_token_times *times, json_t *traffic);
 
 /** Set "most_wait" of an overview if most open requests are queued. Percentiles hide that, because
  * the few clients that are served send nearly all requests. */

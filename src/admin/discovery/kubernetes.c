@@ -38,10 +38,8 @@ static void publish_seeds(void *owner)
 /* ---- the listing ---- */
 
 /* An unready pod stays a worker, but does not become one. The models of an engine that is still
- * loading are not known, so it would count as a worker of every model. Old nodes would ignore the
- * label and send it requests, so it does not stay while they are members. */
-static bool is_listed(const struct gv_kubernetes *kubernetes, const char *url, const json_t *body,
-                      const struct gv_registry_view *view)
+ * loading are not known, so it would count as a worker of every model. */
+static bool is_listed(const char *url, const json_t *body, const struct gv_registry_view *view)
 {
     const json_t *labels = json_object_get(body, "labels");
     if (json_object_get(labels, GV_LABEL_UNREADY) == NULL) {
@@ -49,13 +47,11 @@ static bool is_listed(const struct gv_kubernetes *kubernetes, const char *url, c
     }
     const struct gv_worker *worker = gv_listing_find(view, url);
     const char *uid = json_string_value(json_object_get(labels, GV_POD_LABEL_UID));
-    return worker != NULL && gv_slice_is(gv_worker_label(worker, GV_POD_LABEL_UID), uid) &&
-           !gv_mesh_has_old_member(kubernetes->options.mesh);
+    return worker != NULL && gv_slice_is(gv_worker_label(worker, GV_POD_LABEL_UID), uid);
 }
 
 /* A new object with the workers of the watch's pods. NULL: out of memory. */
-static json_t *list_pods(const struct gv_kubernetes *kubernetes, const struct gv_kube_watch *watch,
-                         const struct gv_registry_view *view)
+static json_t *list_pods(const struct gv_kube_watch *watch, const struct gv_registry_view *view)
 {
     json_t *listed = json_object();
     const char *name;
@@ -66,7 +62,7 @@ static json_t *list_pods(const struct gv_kubernetes *kubernetes, const struct gv
         json_t *body;
         json_object_foreach(workers, url, body)
         {
-            if (json_object_get(listed, url) == NULL && is_listed(kubernetes, url, body, view)) {
+            if (json_object_get(listed, url) == NULL && is_listed(url, body, view)) {
                 (void)json_object_set(listed, url, body);
             }
         }
@@ -105,7 +101,7 @@ struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes,
     uint64_t oldest_ms = UINT64_MAX;
     (void)json_object_clear(kubernetes->workers);
     for (size_t i = 0; i < kubernetes->pool_count; i++) {
-        json_t *workers = list_pods(kubernetes, &kubernetes->pools[i].pods, view);
+        json_t *workers = list_pods(&kubernetes->pools[i].pods, view);
         if (!expects_pairs) {
             make_unpaired_regular(workers);
         }
@@ -116,7 +112,7 @@ struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes,
     }
     for (enum gv_pod_role role = 0; role < GV_POD_ROUTER; role++) {
         const struct gv_kube_watch *watch = &kubernetes->watches[role];
-        json_t *workers = list_pods(kubernetes, watch, view);
+        json_t *workers = list_pods(watch, view);
         (void)json_object_update_missing(kubernetes->workers, workers);
         json_decref(workers);
         if (watch->timer != NULL && watch->confirmed_at_ms < oldest_ms) {

@@ -235,22 +235,18 @@ static json_t *describe_sender(const struct tables *tables, const struct line *l
 }
 
 /* Nodes may have left out the same senders or different ones, so the count is a lower bound if the
- * list is cut. Releases up to 0.5.0 report no count, and a full list of theirs may be cut. */
+ * list is cut. */
 static void set_sender_count(json_t *json, const struct tables *tables, const json_t *reports)
 {
     json_int_t count = (json_int_t)tables->senders.count;
-    bool may_be_cut = false;
     for (size_t i = 0; i < json_array_size(reports); i++) {
         const json_t *report = json_array_get(reports, i);
         const json_t *own = json_object_get(report, "sender_count");
         count = json_integer_value(own) > count ? json_integer_value(own) : count;
-        may_be_cut = may_be_cut ||
-                     (own == NULL &&
-                      json_object_size(json_object_get(report, "senders")) >= tables->senders_max);
     }
     json_object_set_new(json, "sender_count", json_integer(count));
     json_object_set_new(json, "has_more_senders",
-                        json_boolean(may_be_cut || (size_t)count > tables->senders_max));
+                        json_boolean((size_t)count > tables->senders_max));
 }
 
 json_t *gv_prefill_describe(const json_t *reports, const struct gv_prefill_query *query)

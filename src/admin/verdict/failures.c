@@ -35,8 +35,6 @@ static const struct wording wordings[] = {
     {"engine_not_found", "an engine does not know their model or path",
      "Have the sender use a name from GET /v1/models, or map its name with --model-alias. If only "
      "one worker rejects, check what that engine serves."},
-    {"unreported", "older nodes do not say why",
-     "Their access logs have the outcome and the worker of each request."},
     {"gave_up", "clients give up before the first token",
      "Reduce the TTFT, or raise the timeout of the client or of a proxy in front."},
     {"no_available_workers", "no worker of their model is available",
@@ -95,13 +93,8 @@ void gv_findings_take_failures(json_t *causes)
 
 void gv_findings_add_failures(json_t *sum, const json_t *report)
 {
-    json_t *causes = json_incref(json_object_get(report, "causes"));
+    json_t *causes = json_object_get(report, "causes");
     const char *node = gv_json_text(report, "node");
-    json_int_t failed =
-        json_integer_value(json_object_get(json_object_get(report, "counts"), "failed"));
-    if (causes == NULL && failed > 0) { /* a node up to version 0.3.0 */
-        causes = json_pack("{s:{s:{s:I}}}", "service", "unreported", "count", failed);
-    }
     const char *cause;
     json_t *tally;
     gv_tally_add(sum, causes);
@@ -113,7 +106,6 @@ void gv_findings_add_failures(json_t *sum, const json_t *report)
                            json_integer_value(json_object_get(tally, "count")));
         }
     }
-    json_decref(causes);
 }
 
 double gv_findings_count_failures(const json_t *causes, enum gv_fault fault, const char *url)

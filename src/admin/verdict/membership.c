@@ -3,6 +3,8 @@
 
 #include "admin/api/link_state.h"
 
+static const char OTHER_RELEASE[] = "version of the mesh protocol";
+
 /* What differs, if a peer was reached but could not be joined; else NULL. */
 static const char *find_difference(const struct gv_mesh_view *view)
 {
@@ -12,7 +14,7 @@ static const char *find_difference(const struct gv_mesh_view *view)
            : counters->refused_block > 0         ? "--block-bytes"
            : counters->refused_key > 0           ? "--mesh-keyring"
            : counters->refused_clock > 0         ? "time on the clock"
-           : counters->refused_protocol > 0      ? "version of the mesh protocol"
+           : counters->refused_protocol > 0      ? OTHER_RELEASE
                                                  : NULL;
 }
 
@@ -32,6 +34,10 @@ static json_t *describe_cause(const char *difference, const struct gv_link_failu
 static json_t *advise(const struct gv_mesh_view *view, const char *difference,
                       const struct gv_link_failure *error)
 {
+    if (difference == OTHER_RELEASE) {
+        return json_string("Upgrade older nodes to " GV_OLDEST_PEER " first; the log event "
+                           "mesh.refused names them.");
+    }
     if (difference != NULL) {
         return json_sprintf("Give all nodes the same %s; the log event mesh.refused has both "
                             "values. %s",

@@ -3,6 +3,8 @@
  */
 #include "gossip/membership/member.h"
 
+#include <mesh.pb-c.h>
+
 #include "grapevine/base/assert.h"
 
 bool gv_member_supersedes(const struct gv_member *record, const struct gv_member *known)
@@ -34,4 +36,22 @@ const char *gv_member_status_name(enum gv_member_status status)
         break;
     }
     return "?";
+}
+
+/* Only nodes have an address. The version of an observer is that of another program. */
+static bool is_too_old(const char *version, const struct gv_addr *addr)
+{
+    return addr->family != 0 && gv_slice_starts_with(gv_slice_text(version), "0.") &&
+           version[2] >= '1' && version[2] <= '6' && version[3] == '.';
+}
+
+bool gv_member_is_too_old(const struct gv_member *record)
+{
+    return record->status <= GV_MEMBER_SUSPECT && is_too_old(record->version, &record->gossip_addr);
+}
+
+bool gv_gossip_hello_is_too_old(const struct gv_gossip_hello *hello)
+{
+    return (hello->features & MESH__FEATURE__TYPED_RECORDS) == 0 ||
+           is_too_old(hello->version, &hello->gossip_addr);
 }

@@ -13,4 +13,7 @@
 /** Does `record` replace `known`? */
 bool gv_member_supersedes(const struct gv_member *record, const struct gv_member *known);
 
+/** Is it the record of a running node that is older than GV_OLDEST_PEER? */
+bool gv_member_is_too_old(const struct gv_member *record);
+
 #endif

@@ -287,7 +287,7 @@ void gv_members_set_status(struct gv_gossip *gossip, struct gv_peer *peer,
 }
 
 /* The time until the sweep begins anew, so that the tombstone outlasts the plain record on nodes
- * that have not heard of it, or whose version does not know tombstones. */
+ * that have not heard of it. */
 static void make_tombstone(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     peer->member.is_forgotten = true;
@@ -544,6 +544,13 @@ void gv_members_merge(struct gv_gossip *gossip, const Mesh__Member *message)
     }
     if (strcmp(record.name, gossip->self->member.name) == 0) {
         merge_self(gossip, &record);
+        return;
+    }
+    /* A node of 0.7.0 admits older ones, and tells of them. */
+    if (gv_member_is_too_old(&record)) {
+        if (gossip->store.member_refused != NULL) {
+            gossip->store.member_refused(gossip->store.owner, &record);
+        }
         return;
     }
     struct gv_peer *peer = gv_members_find(gossip, record.name);

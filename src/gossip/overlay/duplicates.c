@@ -41,10 +41,6 @@ static bool must_stop(const struct gv_gossip *gossip, const struct gv_gossip_hel
                       bool has_same_key)
 {
     const struct gv_member *self = &gossip->self->member;
-    if (hello->started_ms == 0) {
-        /* Releases up to 0.6.0 stop for a younger node with their key, so this one must not. */
-        return !gossip->synced && !has_same_key && hello->incarnation <= self->incarnation;
-    }
     if (gossip->synced != hello->synced) {
         return hello->synced;
     }

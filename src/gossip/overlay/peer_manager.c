@@ -362,7 +362,7 @@ void gv_gossip_opened(struct gv_gossip *gossip, uint64_t session_id, bool outgoi
         gv_sessions_refuse(gossip, session_id, hello->node, "out of memory");
         return;
     }
-    session->features = hello->features & GV_FEATURES & ~gossip->options.features_off;
+    session->features = hello->features & GV_FEATURES;
     peer->manager.reset_at_ms = 0;
     if (peer->member.status == GV_MEMBER_SUSPECT) {
         gv_suspicion_set_deadline(gossip, peer);

@@ -99,9 +99,7 @@ static bool load_is_minor(const void *before, const void *value)
                               ? sent->report->serial == load->report->serial
                               : sent->report == load->report;
     return load->requests == sent->requests && load->extra_sequences == sent->extra_sequences &&
-           is_same_report && limit->fell_at == sent_limit->fell_at &&
-           limit->limit_blocks == sent_limit->limit_blocks &&
-           limit->backoff_until == sent_limit->backoff_until &&
+           is_same_report && limit->backoff_until == sent_limit->backoff_until &&
            limit->store_reading == sent_limit->store_reading &&
            limit->sample_total == sent_limit->sample_total &&
            limit->correction_blocks == sent_limit->correction_blocks &&

@@ -108,21 +108,18 @@ static void set_change(struct gv_gossip *gossip, struct gv_node_row *row,
     gossip->own.has_minor |= is_minor;
 }
 
-void gv_own_records_repeat(struct gv_gossip *gossip,
-                           bool (*is_wanted)(const struct gv_gossip *gossip, uint32_t kind))
+void gv_own_records_repeat(struct gv_gossip *gossip)
 {
     const struct gv_node_table *table = &gossip->self->records.table;
     for (uint32_t i = 0; i < table->count; i++) {
         struct gv_node_row *row = table->rows[i];
         const struct gv_node_value *value = row->next != NULL ? row->next : row->value;
-        if (is_wanted == NULL || is_wanted(gossip, row->kind)) {
-            int64_t written_ms = value->len > 0 ? value->written_ms : (int64_t)gossip->now.now_ms;
-            struct gv_node_value *copy =
-                gv_node_value_new(gv_node_value_bytes(value), written_ms, value->lifetime_ms);
-            if (copy != NULL) {
-                row->is_forced = true;
-                set_change(gossip, row, copy, false);
-            }
+        int64_t written_ms = value->len > 0 ? value->written_ms : (int64_t)gossip->now.now_ms;
+        struct gv_node_value *copy =
+            gv_node_value_new(gv_node_value_bytes(value), written_ms, value->lifetime_ms);
+        if (copy != NULL) {
+            row->is_forced = true;
+            set_change(gossip, row, copy, false);
         }
     }
 }

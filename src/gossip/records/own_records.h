@@ -24,9 +24,8 @@ void gv_own_records_deinit(struct gv_gossip *gossip);
 void gv_own_records_tick(struct gv_gossip *gossip);
 uint64_t gv_own_records_wake_at(const struct gv_gossip *gossip);
 
-/** Other nodes may lack records: send those again whose kind `is_wanted` accepts; NULL: all. A
- * deletion counts as new then, so that it is kept until it can arrive. */
-void gv_own_records_repeat(struct gv_gossip *gossip,
-                           bool (*is_wanted)(const struct gv_gossip *gossip, uint32_t kind));
+/** Other nodes may lack records: send all again. A deletion counts as new then, so that it is kept
+ * until it can arrive. */
+void gv_own_records_repeat(struct gv_gossip *gossip);
 
 #endif

@@ -9,7 +9,7 @@
 #define URL_BYTES      (GV_GOSSIP_URL_MAX + 1)
 #define WAITING_MS     250  /* between passes while something waits */
 #define REFUTE_LATE_MS 1000 /* a node that does not list the worker may have an outdated list */
-#define OLD_AFTER_MS   5000 /* a list that has not come by then is overdue */
+#define OVERDUE_MS     5000 /* for the list of a member that has joined */
 
 /* Versions up to this are before March 1970, so any record with a real time is newer. */
 #define PROVISIONAL_VERSION_MAX UINT32_MAX
@@ -21,7 +21,6 @@ struct watch {
     uint64_t unlisted_since_ms;  /* 0: it is listed */
     uint64_t deleted_version_ms; /* of the newest deletion that was not admitted; 0: none */
     uint64_t deleted_at_ms;      /* when that came */
-    bool may_be_operators;       /* see adopt() */
 };
 
 /* What is true of the live members during one pass. */
@@ -31,9 +30,7 @@ struct pass {
     uint64_t now_ms;
     uint32_t silent_sources;
     bool lacks_a_list;
-    bool has_overdue_list;     /* a list has been missing for long */
-    bool has_old_member;       /* that member's release publishes none */
-    bool has_unmarking_member; /* it does not mark what operators write */
+    bool has_overdue_list; /* a list has been missing for long */
 };
 
 static bool is_live(const struct gv_peer *peer)
@@ -44,17 +41,6 @@ static bool is_live(const struct gv_peer *peer)
 static bool has_list(const struct gv_peer *peer)
 {
     return peer->list.version != 0;
-}
-
-bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip)
-{
-    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
-        const struct gv_peer *peer = gv_members_at(gossip, i);
-        if (is_live(peer) && !has_list(peer)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* The list of a member that is not live is empty. */
@@ -214,7 +200,6 @@ static bool keep_listed(const struct pass *pass, const struct gv_shared_record *
     memcpy(watch->lister, lister->member.name, sizeof watch->lister);
     watch->lister_boot_id = lister->member.boot_id;
     watch->unlisted_since_ms = 0;
-    watch->may_be_operators = false;
     if (watch->deleted_version_ms < record->version_ms) {
         if (record->version_ms <= PROVISIONAL_VERSION_MAX &&
             origin_of(gossip, record) == gossip->self) {
@@ -258,35 +243,17 @@ static uint64_t backup_delay_ms(const struct gv_gossip *gossip, struct gv_worker
     return 0;
 }
 
-/* A worker that was never listed may have been added by an operator, at a node that does not mark
- * that. An upgrade must not lose it, so it is marked as the operator's. */
-static void adopt(struct gv_gossip *gossip, const struct gv_shared_record *record)
-{
-    struct gv_shared_record adopted = *record;
-    Mesh__Worker worker = *record->worker;
-    worker.by_operator = true;
-    adopted.worker = &worker;
-    gv_shared_store_rewrite(gossip, &adopted, 0);
-}
-
 static void remove_unlisted(const struct pass *pass, const struct gv_shared_record *record,
                             struct watch *watch, const char *url)
 {
     struct gv_gossip *gossip = pass->gossip;
-    bool may_be_listed = pass->lacks_a_list && watch->deleted_version_ms == 0;
-    watch->may_be_operators |=
-        pass->has_unmarking_member && record->worker->listed_as == 0 && watch->lister_boot_id == 0;
-    if (may_be_listed && pass->has_overdue_list) {
-        watch->lister[0] = '\0'; /* it becomes an orphan when the last old member has gone */
+    if (pass->has_overdue_list) {
+        watch->lister[0] = '\0'; /* it becomes an orphan when no list is missing any more */
         watch->unlisted_since_ms = 0;
     } else if (watch->unlisted_since_ms == 0) {
         watch->unlisted_since_ms = pass->now_ms;
     }
-    if (may_be_listed) {
-        return;
-    }
-    if (watch->may_be_operators) {
-        adopt(gossip, record);
+    if (pass->lacks_a_list) {
         return;
     }
     bool is_orphan = !was_withdrawn(gossip, watch);
@@ -327,8 +294,8 @@ static void reconcile_records(const struct pass *pass)
     gv_map_shrink(&gossip->reconciler.watches);
 }
 
-bool gv_reconciler_deletes_listed(const struct gv_gossip *gossip, struct gv_slice url,
-                                  uint64_t version_ms)
+/* Would this deletion remove a worker that is only there because nodes list it? */
+static bool deletes_listed(const struct gv_gossip *gossip, struct gv_slice url, uint64_t version_ms)
 {
     const struct gv_shared_record *known = gv_gossip_find_worker(gossip, url);
     return needs_a_list(known) && version_ms >= known->version_ms &&
@@ -338,7 +305,7 @@ bool gv_reconciler_deletes_listed(const struct gv_gossip *gossip, struct gv_slic
 bool gv_reconciler_admits(struct gv_gossip *gossip, const struct gv_shared_record *record)
 {
     if (record->kind != GV_KIND_WORKER || !record->deleted ||
-        !gv_reconciler_deletes_listed(gossip, record->key, record->version_ms)) {
+        !deletes_listed(gossip, record->key, record->version_ms)) {
         return true;
     }
     bool is_listed = find_lister(gossip, gv_worker_list_key(record->key), "") != NULL;
@@ -357,13 +324,8 @@ void gv_reconciler_note_record(struct gv_gossip *gossip, const struct gv_shared_
     if (record->kind != GV_KIND_WORKER) {
         return;
     }
-    struct watch *watch = gv_map_find(&gossip->reconciler.watches, record->key);
-    const struct gv_peer *origin = watch != NULL ? origin_of(gossip, record) : NULL;
     if (!needs_a_list(record)) {
         gv_mem_free(GV_MEM_GOSSIP, gv_map_take(&gossip->reconciler.watches, record->key));
-    } else if (is_live(origin) && !has_list(origin) &&
-               record->version_ms > watch->deleted_version_ms) {
-        watch->deleted_version_ms = 0; /* an old node lists it again */
     }
     gv_reconciler_wake(gossip);
 }
@@ -403,11 +365,7 @@ static void survey_members(struct pass *pass)
         pass->silent_sources |= peer->list.silent_sources;
         if (is_live(peer) && !has_list(peer)) {
             pass->lacks_a_list = true;
-            bool is_overdue = pass->now_ms >= peer->status_at_ms + OLD_AFTER_MS;
-            pass->has_overdue_list |= is_overdue;
-            /* A newer node's list can be missing too, if its links lose large packets. */
-            pass->has_old_member |= is_overdue && !gv_legacy_publishes_list(peer);
-            pass->has_unmarking_member |= !gv_legacy_marks_operators(peer);
+            pass->has_overdue_list |= pass->now_ms >= peer->status_at_ms + OVERDUE_MS;
         }
     }
 }
@@ -426,7 +384,6 @@ void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_ac
     }
     struct pass pass = {.gossip = gossip, .actions = actions, .now_ms = now.now_ms};
     survey_members(&pass);
-    reconciler->has_old_member = pass.has_old_member;
     bool waits = !gossip->synced || pass.lacks_a_list;
     reconciler->due_at_ms = waits ? now.now_ms + WAITING_MS : GV_NEVER_MS;
     struct gv_slice url;
@@ -437,11 +394,6 @@ void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_ac
     if (gossip->synced) {
         reconcile_records(&pass);
     }
-}
-
-bool gv_gossip_has_old_member(const struct gv_gossip *gossip)
-{
-    return gossip->reconciler.has_old_member;
 }
 
 void gv_reconciler_wake(struct gv_gossip *gossip)

@@ -14,7 +14,6 @@ struct gv_peer;
 struct gv_reconciler {
     struct gv_map watches; /* owned: by URL, what was seen of each worker that needs a list */
     uint64_t due_at_ms;    /* of the next pass; 0: something has changed */
-    bool has_old_member;   /* at the last pass */
 };
 
 void gv_reconciler_init(struct gv_gossip *gossip);
@@ -43,9 +42,5 @@ bool gv_reconciler_admits(struct gv_gossip *gossip, const struct gv_shared_recor
  */
 uint64_t gv_reconciler_first_version(const struct gv_gossip *gossip,
                                      const struct gv_shared_record *record);
-
-/** Would this deletion remove a worker that is only there because nodes list it? */
-bool gv_reconciler_deletes_listed(const struct gv_gossip *gossip, struct gv_slice url,
-                                  uint64_t version_ms);
 
 #endif

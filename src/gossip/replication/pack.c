@@ -7,7 +7,7 @@
 #include "grapevine/base/assert.h"
 
 #define OPERATION_BYTES 32 /* estimated size of an operation without its fingerprints */
-#define KIND_WITHDRAW   3  /* travels as an insert, because older nodes refuse unknown kinds */
+#define KIND_WITHDRAW   3  /* travels as an insert with two more fields */
 
 bool gv_pack_init(struct gv_pack *pack, struct gv_arena *arena, struct gv_intern *keys,
                   struct gv_intern *workers, size_t room)

@@ -47,8 +47,6 @@ static inline struct gv_swap_record gv_admission_sync_read(const Mesh__Admission
     }
     return (struct gv_swap_record){
         .backoff_until = part->backoff_until,
-        .fell_at = part->fell_at,
-        .limit = part->limit_blocks,
         .samples = samples,
         .store_reading = part->store_reading,
         .correction = part->correction_blocks,

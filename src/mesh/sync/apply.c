@@ -175,6 +175,15 @@ static void member_changed(void *owner, const struct gv_member *member)
     }
 }
 
+static void member_refused(void *owner, const struct gv_member *member)
+{
+    struct gv_mesh *mesh = owner;
+    mesh->dirty = true;
+    if (mesh->links != NULL) {
+        gv_links_note_too_old(mesh->links, member);
+    }
+}
+
 /* ---- set-up ------------------------------------------------------------------------------------
  */
 
@@ -187,6 +196,7 @@ struct gv_gossip_store gv_apply_store(struct gv_mesh *mesh)
                                     .shared_changed = shared_changed,
                                     .node_changed = node_changed,
                                     .member_changed = member_changed,
+                                    .member_refused = member_refused,
                                     .snapshot_next = snapshot_next,
                                     .deep_digest = deep_digest,
                                     .key_at = key_at,

@@ -142,8 +142,7 @@ void gv_listed_workers_publish(struct gv_mesh *mesh, uint32_t silent_sources)
 
 /* ---- removals by operators ---- */
 
-/* The node that removes a worker sets the override only if it knows that flags name the worker. A
- * node of version 0.1.0 never does. */
+/* The node that removes a worker sets the override only if it knows that flags name the worker. */
 static bool lacks_override(const struct gv_mesh *mesh, const struct listed *listed)
 {
     struct gv_slice url = gv_slice_text(listed->worker.url);
@@ -176,10 +175,7 @@ static void follow_removals(struct gv_mesh *mesh)
     own->has_new_removal = false;
 }
 
-/* ---- the owner label ----
- *
- * Nodes of version 0.2.0 remove a discovered worker that they do not list unless its label
- * GV_LABEL_OWNER names a member. */
+/* ---- the owner label, which names a node that lists a discovered worker ---- */
 
 bool gv_listed_workers_set_label(char labels[GV_WORKER_LABELS_MAX], const char *name,
                                  const char *value)
@@ -309,7 +305,6 @@ void gv_listed_workers_reconcile(struct gv_mesh *mesh, struct gv_now now)
         follow_removals(mesh);
     }
     gv_gossip_reconcile(mesh->gossip, &actions, now);
-    gv_listers_note_old_member(mesh);
     look_at_owners(mesh, now);
 }
 

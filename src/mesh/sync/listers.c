@@ -4,7 +4,6 @@
  *
  * Only the mesh thread changes the copy, so it takes the lock only to write.
  */
-#include "grapevine/routing/admission/queues.h"
 #include "mesh/mesh_internal.h"
 
 #include <string.h>
@@ -70,48 +69,6 @@ bool gv_listers_has(const struct gv_mesh *mesh, const char *node, const char *ur
     }
     return at != NULL && gv_worker_list_search(at->hashes, at->count,
                                                gv_worker_list_key(gv_slice_text(url))) >= 0;
-}
-
-/* Withdrawals are suspended as soon as a member lacks a list. Admission waits until the member is
- * known to be old: every node that joins lacks one for a moment, and would release all requests. */
-static void suspend_admission(struct gv_mesh *mesh, bool has_old_member)
-{
-    if (mesh->options.queues == NULL) {
-        return;
-    }
-    gv_queues_suspend(mesh->options.queues, has_old_member);
-    if (has_old_member) {
-        /* Event: A node of version 0.2.0 or older is a member, so admission control queues no
-         * request. */
-        gv_log(GV_LOG_INFO, "admission.suspended",
-               GV_STR("meaning", "a node of version 0.2.0 or older is a member, so admission "
-                                 "control queues no request"),
-               GV_STR("advice", "upgrade it; vinectl nodes shows the versions"));
-    } else {
-        /* Event: The last node of version 0.2.0 or older has gone, so admission control queues
-         * requests again. */
-        gv_log(GV_LOG_INFO, "admission.resumed",
-               GV_STR("meaning", "no node of version 0.2.0 or older is a member any more"));
-    }
-}
-
-void gv_listers_note_old_member(struct gv_mesh *mesh)
-{
-    bool has_old_member = gv_gossip_has_old_member(mesh->gossip);
-    if (has_old_member != mesh->listers.has_old_member) {
-        gv_mutex_lock(&mesh->listers.lock);
-        mesh->listers.has_old_member = has_old_member;
-        gv_mutex_unlock(&mesh->listers.lock);
-        suspend_admission(mesh, has_old_member);
-    }
-}
-
-bool gv_mesh_has_old_member(struct gv_mesh *mesh)
-{
-    gv_mutex_lock(&mesh->listers.lock);
-    bool has_old_member = mesh->listers.has_old_member;
-    gv_mutex_unlock(&mesh->listers.lock);
-    return has_old_member;
 }
 
 void gv_listers_init(struct gv_mesh *mesh)

@@ -5,8 +5,8 @@
  * Such a worker keeps its URL while all nodes share that interface. Once there is a node on another
  * host, it is named by the address that this node advertises, and follows that address.
  *
- * The URL also stays while it stands for the engines of all hosts, as it does in releases up to
- * 0.6.0. If only some nodes renamed their engine, the others would see those engines beside one
+ * The URL also stays while it stands for the engines of all hosts, as with --loopback-workers
+ * shared. If only some nodes renamed their engine, the others would see those engines beside one
  * worker with the load of all the rest, and overload them.
  */
 #include "grapevine/net/source.h"
@@ -67,19 +67,13 @@ static bool is_drained(const struct gv_mesh *mesh, const char *url)
            gv_overrides_has(mesh, GV_KIND_DRAIN, gv_slice_text(url));
 }
 
-/* Nodes up to version 0.2.0 publish no list, and may list anything. Any other node without a list
- * has only just joined, and has not sent its host either. */
+/* A node without a list has only just joined, and has not sent its host either. */
 static bool is_listed_for_all_hosts(const struct gv_mesh *mesh, const char *url)
 {
     const struct gv_mesh_view *view = gv_view_last(mesh);
     for (const struct gv_member *at = view->members; at < view->members + view->member_count;
          at++) {
-        struct gv_slice version = gv_slice_text(at->version);
-        bool has_no_list =
-            gv_slice_starts_with(version, "0.1.") || gv_slice_starts_with(version, "0.2.");
-        if (gv_gossip_may_list(mesh->gossip, at->name, gv_slice_text(url)) &&
-            !gv_node_hosts_has(mesh, at->name) &&
-            (has_no_list || gv_listers_has(mesh, at->name, url))) {
+        if (!gv_node_hosts_has(mesh, at->name) && gv_listers_has(mesh, at->name, url)) {
             return true;
         }
     }
@@ -105,7 +99,7 @@ static const char *find_obstacle(const struct gv_mesh *mesh, const struct given 
         return "an operator has added this URL for all hosts";
     }
     if (record != NULL && is_listed_for_all_hosts(mesh, url)) {
-        return "a node of version 0.6.0 or older, or with --loopback-workers shared, lists it";
+        return "a node with --loopback-workers shared lists it";
     }
     return NULL;
 }

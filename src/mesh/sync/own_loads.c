@@ -12,21 +12,6 @@
 #include "mesh/sync/admission_sync.h"
 #include "mesh/sync/residency_sync.h"
 
-/* What nodes of earlier versions evict by, if this node decides for them: a share of at most all.
- * 0: not to be sent. Full trust is what they assume, so it is only sent to replace a lower one.
- * Only version 0.1.0 reads it, and it would be a record of every node about every idle engine, so a
- * large cluster without such a member does without. */
-static uint32_t trust_to_publish(const struct gv_mesh *mesh, uint32_t index)
-{
-    if (gv_turns_are_taken(mesh->remote_state.turns) && !mesh->listers.has_old_member) {
-        return 0;
-    }
-    uint32_t permille = gv_load_belief(mesh->options.load, index).trust_permille;
-    permille = permille < GV_TRUST_FULL ? permille : GV_TRUST_FULL;
-    bool is_lowered = permille < GV_TRUST_FULL || mesh->own_loads.published[index].trust > 0;
-    return is_lowered ? permille : 0;
-}
-
 static_assert((int)MESH__CACHE_EVENTS__EVENTS_DECISIVE == (int)GV_EVENTS_DECISIVE &&
                   (int)MESH__WORKER_STATE__REFUSED == (int)GV_WORKER_REFUSED,
               "the numbers travel as they are");
@@ -40,7 +25,6 @@ struct load_record {
     Mesh__ContextSums contexts;
     Mesh__CacheEstimate cache;
     Mesh__CacheEstimate__Tier tiers[GV_TIER_COUNT];
-    Mesh__Predictions predictions;
     struct gv_residency_part residency;
 };
 
@@ -88,8 +72,7 @@ static void write_cache(const struct gv_mesh *mesh, uint32_t index,
     to->load.cache = gv_record_part(cache);
 }
 
-static void write_measurements(const struct gv_load_prompts *prompts, uint32_t trust,
-                               struct load_record *to)
+static void write_measurements(const struct gv_load_prompts *prompts, struct load_record *to)
 {
     to->load.prompt_bytes = prompts->bytes;
     to->load.prompt_tokens = prompts->tokens;
@@ -108,12 +91,6 @@ static void write_measurements(const struct gv_load_prompts *prompts, uint32_t t
     GV_CONTEXT_SUM_LIST(WRITE_SUM)
 #undef WRITE_SUM
     to->load.contexts = gv_record_part(&to->contexts);
-    mesh__predictions__init(&to->predictions);
-    to->predictions.count = prompts->cache_accuracy.count;
-    to->predictions.predicted_tokens = prompts->cache_accuracy.predicted;
-    to->predictions.reported_tokens = prompts->cache_accuracy.reported;
-    to->predictions.trust_permille = trust;
-    to->load.predictions = gv_record_part(&to->predictions);
 }
 
 /* Measurements also change while the load seems not to: a request may begin and end between two
@@ -159,13 +136,12 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
         report.at_ms = 0;
     }
     struct gv_published_load *published = &mesh->own_loads.published[index];
-    uint32_t trust = trust_to_publish(mesh, index);
     uint32_t cache_digest = gv_load_cache(mesh->options.load, index)->digest;
     uint32_t residency = gv_residency_version(mesh->options.load, index);
     char url[GV_WORKER_URL_MAX];
     struct gv_swap_record swap = published->swap;
-    bool is_major = trust != published->trust || cache_digest != published->cache_digest ||
-                    residency != published->residency_version;
+    bool is_major =
+        cache_digest != published->cache_digest || residency != published->residency_version;
     bool is_same =
         !review_admission(mesh, index, now.wall_ms, &swap) && load.own_count == published->count &&
         load.own_bytes == published->bytes && load.own_watched_bytes == published->watched_bytes &&
@@ -186,7 +162,6 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
                                             load.own_watched_bytes,
                                             load.own_kv_bytes,
                                             report.at_ms,
-                                            trust,
                                             serial,
                                             cache_digest,
                                             prompts.bytes,
@@ -208,7 +183,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
         made.report.serial = serial;
         made.load.report = &made.report;
     }
-    write_measurements(&prompts, trust, &made);
+    write_measurements(&prompts, &made);
     write_cache(mesh, index, &prompts, &made);
     struct gv_batch_limit limit = gv_batch_limit_of(mesh->options.load, index);
     made.load.batch_limit = limit.is_firm ? limit.requests : 0;

@@ -47,15 +47,6 @@ static uint64_t limit_sum(uint64_t value)
     return value < BELIEVED_SUM_MAX ? value : BELIEVED_SUM_MAX;
 }
 
-/* Nodes up to 0.5.0 report extra sequences as foreign, which would count them twice. */
-static uint32_t foreign_of(const Mesh__EngineReport *report, struct gv_load load)
-{
-    uint64_t all = (uint64_t)report->running + report->waiting;
-    uint64_t unknown = all > gv_load_sequences(load) ? all - gv_load_sequences(load) : 0;
-    return load.extra_sequences > 0 && unknown < report->foreign ? (uint32_t)unknown
-                                                                 : report->foreign;
-}
-
 /* Only this thread writes the sums in the load table. Unsigned differences may wrap; the sums are
  * right again after the addition. */
 static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_flight now,
@@ -98,19 +89,19 @@ static void forward_report(struct gv_mesh *mesh, uint32_t index, const Mesh__Eng
 {
     uint64_t now_ms = gv_mesh_now().now_ms, age_ms = record_age_ms + from->age_ms;
     bool has_usage = from->has_usage && from->usage_permille <= 1000;
-    struct gv_load_report report = {
-        .at_ms = now_ms > age_ms ? now_ms - age_ms : 1,
-        .running = from->running,
-        .waiting = from->waiting,
-        .deferred = from->deferred,
-        .has_store = from->has_store,
-        .foreign = foreign_of(from, gv_load_get(mesh->options.load, index)),
-        .usage_permille = has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
-        .progress = from->progress,
-        .queried_tokens = from->queried_tokens,
-        .prefilled_tokens = from->prefilled_tokens,
-        .generated_tokens = from->generated_tokens,
-        .used_tokens = from->used_tokens};
+    struct gv_load_report report = {.at_ms = now_ms > age_ms ? now_ms - age_ms : 1,
+                                    .running = from->running,
+                                    .waiting = from->waiting,
+                                    .deferred = from->deferred,
+                                    .has_store = from->has_store,
+                                    .foreign = from->foreign,
+                                    .usage_permille =
+                                        has_usage ? from->usage_permille : GV_LOAD_USAGE_UNKNOWN,
+                                    .progress = from->progress,
+                                    .queried_tokens = from->queried_tokens,
+                                    .prefilled_tokens = from->prefilled_tokens,
+                                    .generated_tokens = from->generated_tokens,
+                                    .used_tokens = from->used_tokens};
     gv_load_hear(mesh->options.load, index, &report);
 }
 

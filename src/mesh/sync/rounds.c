@@ -66,7 +66,6 @@ static void on_sweep_time(void *owner)
     if (!mesh->enabled) {
         return;
     }
-    gv_tries_suspend_withdrawals(mesh->options.tries, gv_gossip_lacks_a_list(mesh->gossip));
     gv_remote_state_count_turns(mesh);
     gv_publish_lost(mesh);
     gv_mesh_settle(mesh);

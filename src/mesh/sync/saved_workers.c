@@ -5,13 +5,13 @@
  *     {"version": 1, "records": [{"url": ..., "version_ms": ..., "origin": ..., ...}],
  *      "removed": {URL: VERSION_MS}}
  *
+ * A drain and a removal are records with a prefix before their URL, and with the pool NO_POOL.
  * "removed" has the past removals that no record shows. Releases up to 0.7.0 ignore it.
  *
  * Records are restored with the versions that they had, and tombstones are saved, too. So the file
  * merges with what other nodes know as a peer's records do, and a newer change wins.
  */
 #include "grapevine/config/text_file.h"
-#include "grapevine/gossip/legacy_names.h"
 #include "mesh/mesh_internal.h"
 
 #include <errno.h>
@@ -23,6 +23,13 @@
 #define FORMAT_VERSION 1
 #define FILE_BYTES_MAX ((size_t)64 * 1024 * 1024) /* a full table with keys and escapes fits */
 #define PAUSE_MS       1000                       /* between two writes */
+#define NO_POOL        255
+
+/* Drains come first, so that they hold when their workers are restored. */
+static const struct saved_kind {
+    uint32_t number;
+    const char *prefix;
+} kinds[] = {{GV_KIND_DRAIN, "drained:"}, {GV_KIND_WORKER, ""}, {GV_KIND_REMOVAL, "removed:"}};
 
 bool gv_saved_records_path(const struct gv_mesh *mesh, const char *file,
                            char path[GV_STATE_PATH_BYTES])
@@ -58,15 +65,14 @@ static int append_text(const char *text, size_t len, void *buf)
     return gv_buf_append(buf, gv_slice_of(text, len)) == GV_OK ? 0 : -1;
 }
 
-static bool append_record(const struct gv_mesh *mesh, const struct gv_shared_record *record,
-                          struct gv_buf *text)
+static bool append_record(const struct gv_mesh *mesh, const char *prefix,
+                          const struct gv_shared_record *record, struct gv_buf *text)
 {
-    char name[GV_LEGACY_NAME_BYTES];
-    uint32_t pool = gv_legacy_name(record, name);
+    uint32_t pool = record->kind == GV_KIND_WORKER ? (uint32_t)record->worker->pool : NO_POOL;
     json_t *json =
-        json_pack("{s:s, s:I, s:s%, s:i, s:b}", "url", name, "version_ms",
-                  (json_int_t)record->version_ms, "origin", record->origin.data, record->origin.len,
-                  "pool", (int)pool, "deleted", (int)record->deleted);
+        json_pack("{s:s+%, s:I, s:s%, s:i, s:b}", "url", prefix, record->key.data, record->key.len,
+                  "version_ms", (json_int_t)record->version_ms, "origin", record->origin.data,
+                  record->origin.len, "pool", (int)pool, "deleted", (int)record->deleted);
     bool is_whole = json != NULL;
     if (is_whole && !record->deleted && pool < GV_POOL_COUNT) {
         const char *api_key = gv_worker_records_own_key(mesh, record->key);
@@ -105,16 +111,15 @@ static bool write_file(const struct gv_mesh *mesh, const char *path)
     bool is_whole =
         gv_buf_append_format(&text, "{\"version\": %d, \"records\": [", FORMAT_VERSION) == GV_OK;
     const char *separator = "\n";
-    /* Drains come first, so that they hold when their workers are restored. */
-    static const uint32_t kinds[] = {GV_KIND_DRAIN, GV_KIND_WORKER, GV_KIND_REMOVAL};
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         const struct gv_shared_record *record;
         for (struct gv_slice key = {0};
-             is_whole && (record = gv_gossip_next_shared(mesh->gossip, kinds[i], key)) != NULL;
+             is_whole &&
+             (record = gv_gossip_next_shared(mesh->gossip, kinds[i].number, key)) != NULL;
              key = record->key) {
             if (record->kind != GV_KIND_WORKER || record->worker->by_operator) {
                 is_whole = gv_buf_append_text(&text, separator) == GV_OK &&
-                           append_record(mesh, record, &text);
+                           append_record(mesh, kinds[i].prefix, record, &text);
                 separator = ",\n";
             }
         }
@@ -198,6 +203,20 @@ static void restore_removal(struct gv_mesh *mesh, struct gv_slice url, uint64_t 
                          version_ms < now_ms ? version_ms : now_ms);
 }
 
+/* The kind of the record with this "url"; `*key` points into it. */
+static uint32_t parse_name(struct gv_slice name, struct gv_slice *key)
+{
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        size_t len = strlen(kinds[i].prefix);
+        if (len > 0 && name.len > len && gv_slice_starts_with(name, kinds[i].prefix)) {
+            *key = gv_slice_of(name.data + len, name.len - len);
+            return kinds[i].number;
+        }
+    }
+    *key = name;
+    return GV_KIND_WORKER;
+}
+
 /* Texts and numbers are checked where those of a peer are. */
 static enum gv_err restore_record(struct gv_mesh *mesh, const json_t *json)
 {
@@ -207,8 +226,7 @@ static enum gv_err restore_record(struct gv_mesh *mesh, const json_t *json)
                                       .origin =
                                           gv_slice_text(text_of(json_object_get(json, "origin"))),
                                       .deleted = json_is_true(json_object_get(json, "deleted"))};
-    record.kind =
-        gv_legacy_parse_name(gv_slice_text(text_of(json_object_get(json, "url"))), &record.key);
+    record.kind = parse_name(gv_slice_text(text_of(json_object_get(json, "url"))), &record.key);
     if (record.kind != GV_KIND_WORKER) {
         return gv_gossip_restore_shared(mesh->gossip, &record, gv_mesh_now());
     }

@@ -409,7 +409,7 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *given)
     if (worker.source == GV_SOURCE_API) {
         worker.by_operator = true;
         gv_overrides_readmit(mesh, worker.url);
-        if (!record->alive) { /* a node of an earlier version may have removed it while drained */
+        if (!record->alive) { /* a drain may have outlasted its removal */
             gv_overrides_set(mesh, GV_KIND_DRAIN, url, false);
         }
     } else if (!record->alive && !worker.by_operator && !gv_worker_is_discovered(&worker) &&

@@ -68,6 +68,14 @@ static void check_hello(const struct gv_gossip_hello *mine, const struct gv_goss
     }
 }
 
+void gv_handshake_check_too_old(const char *version, struct gv_handshake_check *check)
+{
+    check->refusal = GV_REFUSAL_PROTOCOL;
+    check->what = "version";
+    (void)snprintf(check->ours, GV_HANDSHAKE_CHECK_VALUE_BYTES, "%s", GV_OLDEST_PEER " or later");
+    (void)snprintf(check->theirs, GV_HANDSHAKE_CHECK_VALUE_BYTES, "%s", version);
+}
+
 void gv_handshake_check_make(struct gv_link *link, const struct gv_session_event *event,
                              struct gv_handshake_check *check)
 {
@@ -83,6 +91,8 @@ void gv_handshake_check_make(struct gv_link *link, const struct gv_session_event
                        (unsigned)GV_SESSION_VERSION);
         (void)snprintf(check->theirs, GV_HANDSHAKE_CHECK_VALUE_BYTES, "%u",
                        (unsigned)peer->version);
+    } else if (is_readable && gv_gossip_hello_is_too_old(&link->hello)) {
+        gv_handshake_check_too_old(link->hello.version, check);
     } else if (event->verdict != GV_OK) {
         char id[GV_KEY_ID_TEXT_BYTES];
         check->refusal = GV_REFUSAL_KEY;
@@ -117,6 +127,7 @@ const char *gv_handshake_check_advice(const struct gv_handshake_check *check)
         {"key", "give both the same --mesh-keyring file, without which each user has their own; "
                 "after a rotation that of a node that took part; then restart the node"},
         {"clock", "the clocks differ by more than a day: synchronize them; no restart is needed"},
+        {"version", "the peer is too old for this release: upgrade it to " GV_OLDEST_PEER " first"},
         {"protocol", "bring both to the same version"},
         {"session_version", "bring both to the same version"},
     };

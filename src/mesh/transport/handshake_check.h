@@ -31,10 +31,14 @@ struct gv_handshake_check {
 
 /**
  * Check the peer's part of the handshake and fill the link's hello. The key comes first: without a
- * common key nothing else in the hello can be trusted.
+ * common key nothing else in the hello can be trusted. Only a release that is too old is named
+ * before it, since no key would help that peer.
  */
 void gv_handshake_check_make(struct gv_link *link, const struct gv_session_event *event,
                              struct gv_handshake_check *check);
+
+/** Fill in the refusal of a node whose `version` is older than GV_OLDEST_PEER. */
+void gv_handshake_check_too_old(const char *version, struct gv_handshake_check *check);
 
 /** What an operator can do about a refusal; static text. */
 const char *gv_handshake_check_advice(const struct gv_handshake_check *check);

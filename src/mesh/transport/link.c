@@ -160,22 +160,50 @@ static bool may_log(const struct gv_link *link, const char *event)
     return gv_log_limit_allow_unauthenticated(&mesh->log_limit, event, who, now_ms());
 }
 
+static void log_refusal(const char *peer, const struct gv_addr *addr,
+                        const struct gv_handshake_check *check)
+{
+    char where[GV_ADDR_TEXT_BYTES];
+    /* Event: Two nodes cannot form a cluster, and `what` names the difference. `key`: copy the key
+     * ring of a running node. `fingerprint`: the keys are the same but their files are not; copy
+     * the whole key ring of a node that took part in the rotation. `version`: upgrade the peer to
+     * 0.7.0 first. `protocol`: their versions have no mesh protocol in common. `clock`: synchronize
+     * the clocks. */
+    gv_log(GV_LOG_ERROR, "mesh.refused", GV_STR("peer", peer),
+           GV_STR("addr", gv_addr_format(addr, where)), GV_STR("what", check->what),
+           GV_STR("ours", check->ours), GV_STR("theirs", check->theirs),
+           GV_STR("advice", gv_handshake_check_advice(check)));
+}
+
+static void describe_refusal(const struct gv_handshake_check *check, char *text, size_t room)
+{
+    (void)snprintf(text, room, "its %s is %.64s, not %.64s", check->what, check->theirs,
+                   check->ours);
+}
+
+void gv_links_note_too_old(struct gv_links *links, const struct gv_member *member)
+{
+    struct gv_handshake_check check;
+    gv_handshake_check_too_old(member->version, &check);
+    gv_handshake_check_count(&links->mesh->counters, check.refusal);
+    if (gv_log_limit_allow_unauthenticated(&links->mesh->log_limit, check.what, member->name,
+                                           now_ms())) {
+        log_refusal(member->name, &member->gossip_addr, &check);
+    }
+    struct gv_link_failure failure = {.addr = member->gossip_addr,
+                                      .advice = gv_handshake_check_advice(&check),
+                                      .at_ms = now_ms()};
+    memcpy(failure.peer, member->name, sizeof failure.peer);
+    describe_refusal(&check, failure.text, sizeof failure.text);
+    gv_link_failures_add(&links->failures, &failure);
+}
+
 static void refuse(struct gv_link *link, const struct gv_handshake_check *check)
 {
-    struct gv_mesh *mesh = link->links->mesh;
     char addr[GV_ADDR_TEXT_BYTES];
-    gv_handshake_check_count(&mesh->counters, check->refusal);
-    const char *peer = peer_name(link, addr);
+    gv_handshake_check_count(&link->links->mesh->counters, check->refusal);
     if (may_log(link, check->what)) {
-        char where[GV_ADDR_TEXT_BYTES];
-        /* Event: Two nodes cannot form a cluster, and `what` names the difference. `key`: copy the
-         * key ring of a running node. `fingerprint`: the keys are the same but their files are not;
-         * copy the whole key ring of a node that took part in the rotation. `protocol`: their
-         * versions have no mesh protocol in common. `clock`: synchronize the clocks. */
-        gv_log(GV_LOG_ERROR, "mesh.refused", GV_STR("peer", peer),
-               GV_STR("addr", gv_addr_format(&link->addr, where)), GV_STR("what", check->what),
-               GV_STR("ours", check->ours), GV_STR("theirs", check->theirs),
-               GV_STR("advice", gv_handshake_check_advice(check)));
+        log_refusal(peer_name(link, addr), &link->addr, check);
     }
     char text[GV_SESSION_TEXT_MAX];
     (void)snprintf(text, sizeof text, "%s: ours is %.80s, yours is %.80s", check->what, check->ours,
@@ -183,8 +211,7 @@ static void refuse(struct gv_link *link, const struct gv_handshake_check *check)
     if (gv_session_refuse(link->session, check->refusal, text, &link->out) != GV_OK) {
         gv_buf_clear(&link->out);
     }
-    (void)snprintf(text, sizeof text, "its %s is %.64s, not %.64s", check->what, check->theirs,
-                   check->ours);
+    describe_refusal(check, text, sizeof text);
     gv_link_note_failure(link, text, gv_handshake_check_advice(check));
     /* All else needs a restart of one of the two, whereas a clock can be set at any moment. */
     if (link->outgoing && check->refusal != GV_REFUSAL_CLOCK) {

@@ -165,9 +165,6 @@ void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
     if (received.store_reading != known->store_reading) {
         gv_store_receive(swapper->load, worker, received.store_reading, wall_ms);
     }
-    if (received.fell_at > known->fell_at && received.limit < known->limit) {
-        gv_engine_cache_add(cache, received.limit, true);
-    }
     /* A repeated backoff must not return after the engine's restart has ended it here. */
     if (received.backoff_until != known->backoff_until) {
         gv_contention_back_off(swapper, worker, received.backoff_until, wall_ms);

@@ -115,8 +115,7 @@ struct gv_working_set gv_working_set_of(const struct gv_swapper *swapper, const 
                          atomic_load_explicit(&state->remote_correction, memory_order_relaxed);
     int64_t blocks = (int64_t)gv_tries_blocks_since(swapper->tries, key, worker, set.oldest_stamp) +
                      (int64_t)fmin((double)correction, most);
-    /* The running requests are a lower bound. It matters with nodes of version 0.3.0, which send no
-     * correction. */
+    /* The running requests are a lower bound. */
     set.blocks = (uint64_t)(blocks > running ? blocks : running);
     return set;
 }

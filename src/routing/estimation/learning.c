@@ -294,12 +294,6 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
                         answer->prompt_tokens);
     bool is_reported = answer->prompt_tokens > 0 &&
                        gv_load_reports(placement->load, worker, plan->kind, answer->has_cached);
-    if (is_reported && reservation->is_checkable) {
-        gv_load_note_prediction(
-            placement->load, worker,
-            gv_placement_predicted(placement, plan, reservation, answer->prompt_tokens),
-            answer->cached_tokens);
-    }
     if (!reservation->recorded.is_in_trie || !is_plausible(answer)) {
         return 0;
     }

@@ -257,7 +257,7 @@ static bool is_equal(const struct gv_service_time *a, const struct gv_service_ti
 }
 
 /* Estimate the KV memory in use as the larger of two figures. The nodes' own count is current, but
- * lacks other clients' requests, those of nodes up to version 0.2.0, and unusually long answers.
+ * lacks other clients' requests and unusually long answers.
  * The engine's report includes these but is seconds old, so it is scaled down if fewer requests run
  * now. */
 static uint64_t kv_bytes_of(const struct line *line, const struct gv_load_report *report,

@@ -6,7 +6,7 @@
 
 #define PROMPT_TOKENS_MAX UINT64_C(100000000)
 /* The wire format has a prefill speed as bytes and time, so a node publishes the bytes that would
- * be computed in this time. It is long because nodes of version 0.3.0 ignore less than 64 KiB. */
+ * be computed in this time. */
 #define PUBLISHED_PREFILL_MS 100000
 
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
@@ -240,19 +240,6 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     }
 }
 
-void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint64_t predicted,
-                             uint64_t reported)
-{
-    if (predicted == 0 || predicted > PROMPT_TOKENS_MAX) {
-        return;
-    }
-    struct cell *cell = cell_at(table, worker);
-    /* The count is capped, so that a surplus here cannot hide a wrong prediction elsewhere. */
-    cell->cache_accuracy_reported += reported < predicted ? reported : predicted;
-    cell->cache_accuracy_predicted += predicted;
-    cell->cache_accuracy_count += 1;
-}
-
 /* Reduce each sum from index `first` on by 1 / `divisor` of it. Another thread may add to a sum
  * or reset it meanwhile. */
 static void reduce(struct cell *cell, int first, uint64_t divisor)
@@ -283,9 +270,6 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
         .tokens = sums[SUM_PROMPT_TOKENS],
         .prefill_bytes = (uint64_t)(peak * PUBLISHED_PREFILL_MS),
         .prefill_us = peak > 0 ? PUBLISHED_PREFILL_MS * UINT64_C(1000) : 0,
-        .cache_accuracy = {.count = cell->cache_accuracy_count,
-                           .predicted = cell->cache_accuracy_predicted,
-                           .reported = cell->cache_accuracy_reported},
         .cache_size = cell->cache.own_size,
         .cache_fill = {sums[SUM_FILL_BYTES], sums[SUM_FILL_TOKENS]},
     };

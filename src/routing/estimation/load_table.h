@@ -92,9 +92,6 @@ struct cell {
     _Atomic uint64_t empty_at_ms;    /* when the prefill backlog was last seen empty */
     _Atomic uint64_t dequeued_bytes; /* gv_load_dequeued_bytes() */
     _Atomic uint64_t computed_bytes, computed_at_ms; /* see computed_by() */
-    _Atomic uint64_t cache_accuracy_count;
-    _Atomic uint64_t cache_accuracy_predicted;
-    _Atomic uint64_t cache_accuracy_reported;
     _Atomic uint64_t own_store_reading;
     _Atomic uint64_t store_reading; /* to be saved, or known before the worker's store is */
     _Atomic uint64_t contacts[CONTACT_WORDS]; /* its peers in pulls: a bit each, by index */

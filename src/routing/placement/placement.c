@@ -224,7 +224,6 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
         }
     }
     struct gv_load load = gv_load_get(placement->load, worker);
-    reservation->is_checkable = load.own_bytes + load.remote_bytes == 0;
     reservation->beside_kv_bytes = load.own_kv_bytes + load.remote_kv_bytes;
     reservation->backlog_ms = gv_load_backlog_ms(placement->load, worker, query->now_ms);
     reservation->dequeued_at_pick = gv_load_dequeued_bytes(placement->load, worker);

@@ -187,7 +187,7 @@ bool gv_sessions_add_turn(struct gv_turn_table *sessions, const struct gv_plan *
 
 /* ---- a turn of another node ---- */
 
-/* Snapshots and nodes up to 0.4.0 send no notes, but still show where a prompt has ended. Decode
+/* Snapshots have no notes, but still show where a prompt has ended. Decode
  * legs have none either, and are no turns. */
 static void enter_bare(struct gv_turn_table *sessions, const struct gv_operation *operation,
                        struct sent *sent)

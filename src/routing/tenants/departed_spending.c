@@ -52,20 +52,13 @@ static double left_of(const struct gv_token_limiter *limiter,
     return ceil(fmin((double)report->spent, AMOUNT_MAX) * count / PARTS);
 }
 
-/* A node up to 0.4.0 tells no times, so it is taken to have spent evenly. */
-static struct gv_token_limiter_report last_report(const struct gv_token_limiter *limiter,
-                                                  const struct gv_account *account,
-                                                  const struct remote *remote, uint64_t now_ms)
+static struct gv_token_limiter_report last_report(const struct gv_account *account,
+                                                  const struct remote *remote)
 {
-    struct gv_token_limiter_report report = {.id = account->limit.id,
-                                             .spent = (uint64_t)remote->spent,
-                                             .origin = remote->origin,
-                                             .expiries = remote->expiries};
-    for (uint64_t part = 1; remote->origin == remote->node && part <= PARTS; part++) {
-        uint64_t at_ms = now_ms + account->limit.window_ms * part / PARTS;
-        report.expiries = report.expiries << 8 | expiry_of(limiter, at_ms, now_ms);
-    }
-    return report;
+    return (struct gv_token_limiter_report){.id = account->limit.id,
+                                            .spent = (uint64_t)remote->spent,
+                                            .origin = remote->origin,
+                                            .expiries = remote->expiries};
 }
 
 static bool is_live(const struct gv_token_limiter *limiter, const struct gv_account *account,
@@ -157,7 +150,7 @@ void gv_token_limiter_depart(struct gv_token_limiter *limiter, uint64_t node, ui
     }
     if (link != NULL && *link != NULL) {
         struct remote *remote = *link;
-        struct gv_token_limiter_report report = last_report(limiter, account, remote, now_ms);
+        struct gv_token_limiter_report report = last_report(account, remote);
         *link = remote->next;
         gv_mem_free(GV_MEM_GENERAL, remote);
         keep(limiter, account, &report, now_ms);
@@ -194,7 +187,7 @@ void gv_token_limiter_export(struct gv_token_limiter *limiter, uint64_t now_ms,
         save(owner, &report);
         for (const struct remote *remote = account->remotes; remote != NULL;
              remote = remote->next) {
-            report = last_report(limiter, account, remote, now_ms);
+            report = last_report(account, remote);
             save(owner, &report);
         }
         for (const struct departed *gone = account->departed; gone != NULL; gone = gone->next) {

@@ -352,13 +352,13 @@ static enum gv_err set_remote(struct gv_account *account, uint64_t node,
                               spent,
                               latest->claim,
                               fmin((double)latest->risk, AMOUNT_MAX),
-                              latest->origin != 0 ? latest->origin : node,
+                              latest->origin,
                               latest->expiries};
     if (is_empty(latest)) {
         *link = remote->next;
         gv_mem_free(GV_MEM_GENERAL, remote);
     }
-    gv_account_revive(account, latest->origin != 0 ? latest->origin : node);
+    gv_account_revive(account, latest->origin);
     gv_account_sum_remotes(account);
     return GV_OK;
 }

@@ -569,9 +569,6 @@ bool gv_tries_withdraw(struct gv_tries *tries, const char *key, const uint64_t *
                        struct gv_operation *operation)
 {
     GV_ASSERT(given->from < given->upto && given->former_stamp < given->stamp);
-    if (atomic_load_explicit(&tries->are_withdrawals_suspended, memory_order_relaxed)) {
-        return false;
-    }
     uint32_t depth = (given->upto - 1) / GV_ANCHOR_BLOCKS * GV_ANCHOR_BLOCKS;
     *operation = (struct gv_operation){.kind = GV_OPERATION_WITHDRAW,
                                        .worker = given->worker,
@@ -589,11 +586,6 @@ bool gv_tries_withdraw(struct gv_tries *tries, const char *key, const uint64_t *
 uint32_t gv_tries_withdrawals(const struct gv_tries *tries)
 {
     return atomic_load_explicit(&tries->withdrawals, memory_order_relaxed);
-}
-
-void gv_tries_suspend_withdrawals(struct gv_tries *tries, bool is_suspended)
-{
-    atomic_store_explicit(&tries->are_withdrawals_suspended, is_suspended, memory_order_relaxed);
 }
 
 static void apply_own_watermark(struct gv_tries *tries, const struct gv_operation *operation,

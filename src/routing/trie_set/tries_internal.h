@@ -77,7 +77,6 @@ struct gv_tries {
     _Atomic uint64_t removal_count; /* tries removed so far; cached lookups are valid for one */
     _Atomic uint64_t capacity_changes;
     _Atomic uint32_t withdrawals;
-    _Atomic bool are_withdrawals_suspended;
     struct gv_keyed_trie *free_keyed; /* owned; a list; guarded by `lock` */
     _Atomic uint32_t highest; /* the highest stamp seen: the hybrid clock never goes below it */
     struct gv_mutex lock;

@@ -130,7 +130,8 @@ static const char *summary_of(const char *node, const char *first, const char *s
     size_t at;
     json_t *alarm;
     struct gv_symptoms symptoms;
-    json_t *report = json_pack("{s:o}", "counts", gv_figures_encode(&figures));
+    json_t *report = json_pack("{s:o, s:{s:{s:{s:I}}}}", "counts", gv_figures_encode(&figures),
+                               "causes", "service", "cut", "count", (json_int_t)failed);
     gv_symptoms_init(&symptoms);
     gv_symptoms_add(&symptoms, report);
     gv_alarms_summarize(json, &figures, &symptoms);

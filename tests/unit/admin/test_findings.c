@@ -112,23 +112,6 @@ static void a_key_that_is_passed_on_is_the_clients_fault_while_others_work(void)
     CU_ASSERT_STRING_EQUAL(judge(refused, 9, 10), "critical failures");
 }
 
-static void failures_at_older_nodes_count_under_no_newer_nodes_cause(void)
-{
-    json_t *older = json_pack("{s:{s:i}}", "counts", "failed", 500);
-    json_t *newer = json_pack("{s:{s:{s:{s:i}}}}", "causes", "service", "cut", "count", 1);
-    struct gv_symptoms sum;
-    gv_symptoms_init(&sum);
-    gv_symptoms_add(&sum, older);
-    gv_symptoms_add(&sum, newer);
-    CU_ASSERT(gv_findings_of_failures(sum.findings, sum.causes, 1000, 0.501));
-    CU_ASSERT_EQUAL(json_object_size(sum.findings), 1);
-    CU_ASSERT_PTR_NOT_NULL(
-        json_object_get(sum.findings, "Requests fail: older nodes do not say why"));
-    gv_symptoms_deinit(&sum);
-    json_decref(newer);
-    json_decref(older);
-}
-
 static void levels_change_at_their_shares_and_counts(void)
 {
     struct gv_access_record cut = record_of(200, GV_OUTCOME_CUT);
@@ -195,7 +178,7 @@ static void waiting_requests_raise_a_percentile_and_never_lower_it(void)
         json_t *traffic = json_object();
         times.of[GV_TOKEN_TIME_FIRST][ended] = 10;
         times.of[GV_TOKEN_TIME_WAITING][waiting] = 32;
-        gv_token_times_describe(&times, true, traffic);
+        gv_token_times_describe(&times, traffic);
         double expected_ms = 1000 * gv_fine_bounds[waiting > ended ? waiting : ended];
         CU_ASSERT_DOUBLE_EQUAL(gv_tally_get(traffic, "first_token_p50_ms"), expected_ms,
                                expected_ms / 10);
@@ -272,7 +255,6 @@ static void reports_of_any_shape_give_well_formed_findings(void)
 GV_SUITE("admin/findings", GV_CASE(the_fault_follows_the_outcome_in_every_api),
          GV_CASE(every_error_of_a_node_is_a_finding_and_only_5xx_fails_the_cluster),
          GV_CASE(a_key_that_is_passed_on_is_the_clients_fault_while_others_work),
-         GV_CASE(failures_at_older_nodes_count_under_no_newer_nodes_cause),
          GV_CASE(a_few_changes_at_one_node_stand_for_those_at_all),
          GV_CASE(levels_change_at_their_shares_and_counts),
          GV_CASE(failures_beyond_the_limits_count_without_names),

@@ -77,8 +77,6 @@ static void the_state_says_why_nothing_waits(void)
                     GV_OK);
     CU_ASSERT(state_says("\"state\":\"unsized\""));
     CU_ASSERT_EQUAL(series_of("gv_worker_working_set_ratio"), 0);
-    gv_queues_suspend(fixture.shared.queues, true);
-    CU_ASSERT(state_says("\"state\":\"suspended\""));
     end();
 }
 

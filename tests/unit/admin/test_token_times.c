@@ -51,7 +51,7 @@ static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
         json_t *report = gv_token_times_encode(&counts);
         json_t *traffic = json_object();
         gv_token_times_add_encoded(&sum, report, 1.0 / 60);
-        gv_token_times_describe(&sum, true, traffic);
+        gv_token_times_describe(&sum, traffic);
         check(traffic, seed % 2 == 0 ? "first_token_p50_ms" : "between_tokens_p50_ms", values[250]);
         check(traffic, seed % 2 == 0 ? "first_token_p95_ms" : "between_tokens_p95_ms", values[475]);
         CU_ASSERT_EQUAL(json_object_size(traffic), 2);

@@ -145,18 +145,11 @@ static inline Mesh__Message *next_sent(uint64_t session, Mesh__Message__BodyCase
 }
 
 /* A peer connects and sends its State. Its key is its session plus one, and its boot id ten times
- * that. It announces typed records unless it has the `version` of an old release. The effects of
- * the connection are dropped. */
-static inline void join(const char *name, uint64_t session, const char *version)
+ * that. The effects of the connection are dropped. */
+static inline void join(const char *name, uint64_t session)
 {
-    struct gv_gossip_options usual = fixture_options;
     Mesh__State state = MESH__STATE__INIT;
-    if (version != NULL) {
-        fixture_options.features_off = MESH__FEATURE__TYPED_RECORDS;
-        (void)snprintf(fixture_options.version, sizeof fixture_options.version, "%s", version);
-    }
     connect_peer(name, (uint8_t)(session + 1), 10 * (session + 1), session);
-    fixture_options = usual;
     state.synced = true;
     send(session, &GV_MESSAGE(STATE, state, &state));
     drain();

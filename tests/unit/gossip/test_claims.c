@@ -298,7 +298,6 @@ static Mesh__Message *sent_load(uint64_t session)
 /* Capacity is computed from what all nodes have measured, so a relayed state must be complete. */
 static void a_state_request_is_answered_with_every_field_of_the_load(void)
 {
-    Mesh__Predictions predictions = MESH__PREDICTIONS__INIT;
     Mesh__EngineReport report = MESH__ENGINE_REPORT__INIT;
     Mesh__Load sent = MESH__LOAD__INIT;
     Mesh__StateRequest request = MESH__STATE_REQUEST__INIT;
@@ -307,10 +306,6 @@ static void a_state_request_is_answered_with_every_field_of_the_load(void)
     connect_peer("y", 3, 30, 2);
     sent.prefill_bytes = 1;
     sent.prefill_us = 2;
-    predictions.count = 3;
-    predictions.predicted_tokens = 4;
-    predictions.reported_tokens = 5;
-    predictions.trust_permille = 600;
     report.age_ms = 100;
     report.running = 7;
     report.used_tokens = 8;
@@ -318,7 +313,6 @@ static void a_state_request_is_answered_with_every_field_of_the_load(void)
     sent.queued_bytes = 10;
     sent.prompt_bytes = 11;
     sent.prompt_tokens = 12;
-    sent.predictions = &predictions;
     sent.report = &report;
     send_node_record(1, 1, gv_peer_node_record(GV_KIND_LOAD, "http://w", &sent));
     drain();

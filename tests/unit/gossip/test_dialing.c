@@ -410,18 +410,6 @@ static void another_key_never_stops_a_node_that_has_the_state(void)
     CU_ASSERT_FALSE(stops_for(true, twin_with(OTHER_KEY, true, 2), -1));
 }
 
-static void a_node_of_an_old_release_stops_only_a_newcomer_with_another_key(void)
-{
-    struct gv_gossip_hello copy = twin_with(OWN_KEY, false, 2);
-    struct gv_gossip_hello other = twin_with(OTHER_KEY, false, 2);
-    copy.started_ms = other.started_ms = 0;
-    CU_ASSERT_FALSE(stops_for(true, copy, 1));
-    CU_ASSERT_FALSE(stops_for(false, copy, -1)); /* that one stops for this one */
-    CU_ASSERT_TRUE(stops_for(false, other, -1));
-    CU_ASSERT_FALSE(stops_for(false, other, 1));
-    CU_ASSERT_FALSE(stops_for(true, other, -1));
-}
-
 static void a_second_start_of_a_member_is_turned_away_until_the_first_is_suspect(void)
 {
     struct gv_gossip_hello copy = hello_of("a", 2, 21);
@@ -555,7 +543,6 @@ GV_SUITE("gossip/dialing", GV_CASE(a_new_member_is_dialed_at_once_and_then_about
          GV_CASE(a_node_without_the_state_stops_for_one_with_it_whichever_is_older),
          GV_CASE(among_equals_the_later_start_stops),
          GV_CASE(another_key_never_stops_a_node_that_has_the_state),
-         GV_CASE(a_node_of_an_old_release_stops_only_a_newcomer_with_another_key),
          GV_CASE(a_second_start_of_a_member_is_turned_away_until_the_first_is_suspect),
          GV_CASE(a_node_waits_up_to_a_minute_for_its_name),
          GV_CASE(a_node_that_has_stopped_only_refuses_sessions),

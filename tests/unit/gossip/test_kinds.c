@@ -12,7 +12,7 @@ static void begin_with_a_peer(void)
 {
     sequence = 0;
     begin();
-    join("x", 1, NULL);
+    join("x", 1);
 }
 
 /* The peer writes a record. false: it is refused and counted. */

@@ -20,8 +20,8 @@ static void begin_with_two_peers(void)
     heard_count = 0;
     fixture_node = fixture_node != NULL ? fixture_node : note;
     begin();
-    join("x", 1, NULL);
-    join("y", 2, NULL);
+    join("x", 1);
+    join("y", 2);
 }
 
 /* A length of 0 deletes the record. */

@@ -64,7 +64,7 @@ static void expect_after(uint64_t ms, const char *wanted)
 static void begin_with_a_demand(void)
 {
     begin();
-    join("x", 1, NULL);
+    join("x", 1);
     put_demand("t", 999, false);
     put_demand("t", 1000, false);
     expect_after(0, "t=999 | t=1000 | ");
@@ -195,7 +195,7 @@ static void a_whole_state_has_the_values_that_were_last_sent(void)
     end();
 }
 
-static void many_changes_leave_in_numbered_messages_that_an_old_node_takes(void)
+static void many_changes_leave_in_numbered_messages_of_a_bounded_size(void)
 {
     Mesh__Message *message;
     uint64_t sequence = 2;
@@ -262,6 +262,6 @@ GV_SUITE("gossip/own_records",
          GV_CASE(held_changes_leave_in_one_message),
          GV_CASE(a_record_with_a_lifetime_is_renewed_by_the_same_value_and_ends_silently),
          GV_CASE(a_whole_state_has_the_values_that_were_last_sent),
-         GV_CASE(many_changes_leave_in_numbered_messages_that_an_old_node_takes),
+         GV_CASE(many_changes_leave_in_numbered_messages_of_a_bounded_size),
          GV_CASE(a_change_of_an_account_is_major_from_5_percent_or_with_a_claim),
          GV_CASE(a_new_report_of_an_engine_is_major_and_its_growing_age_is_not))

@@ -130,17 +130,15 @@ static void every_change_of_an_admission_limit_is_major(void)
     const struct gv_kind *kind = gv_kind_of(GV_KIND_LOAD, false);
     Mesh__Load sent = MESH__LOAD__INIT;
     Mesh__Load load = sent;
-    Mesh__Admission limits[7];
-    for (size_t i = 0; i < 7; i++) {
+    Mesh__Admission limits[5];
+    for (size_t i = 0; i < 5; i++) {
         mesh__admission__init(&limits[i]);
     }
-    limits[1].fell_at = 1;
-    limits[2].limit_blocks = 1;
-    limits[3].backoff_until = 1;
-    limits[4].store_reading = 1;
-    limits[5].sample_total = 1;
-    limits[6].correction_blocks = 1;
-    for (size_t i = 0; i < 7; i++) {
+    limits[1].backoff_until = 1;
+    limits[2].store_reading = 1;
+    limits[3].sample_total = 1;
+    limits[4].correction_blocks = 1;
+    for (size_t i = 0; i < 5; i++) {
         load.admission = &limits[i];
         CU_ASSERT_EQUAL(kind->is_minor(&sent, &load), i == 0);
         CU_ASSERT_EQUAL(kind->is_minor(&load, &sent), i == 0);

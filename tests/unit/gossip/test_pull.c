@@ -77,7 +77,7 @@ static void the_nodes_that_announced_a_log_are_asked_in_turn_for_the_most_that_a
 static void a_fourth_source_replaces_one_of_three(void)
 {
     begin_with_x("abc");
-    join("d", 100, NULL);
+    join("d", 100);
     for (size_t i = 0; i < 4; i++) {
         announce_log((uint64_t[]){1, 2, 3, 100}[i], X, 3);
     }

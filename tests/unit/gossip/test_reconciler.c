@@ -234,7 +234,7 @@ static void one_node_is_chosen_for_each_removal_and_the_others_follow_within_two
 static void an_orphan_is_removed_after_the_settle_time_without_a_list(void)
 {
     begin_with_their_worker();
-    join("b", 2, NULL);
+    join("b", 2);
     list_at(2, 0, 0);
     report(2, "a", GV_MEMBER_LEFT, "");
     reconcile_for(2000);
@@ -286,31 +286,12 @@ static void a_deletion_is_refuted_at_once_by_a_lister_and_after_a_second_by_othe
     }
 }
 
-static void a_member_whose_list_does_not_arrive_is_old_only_if_its_version_says_so(void)
-{
-    static const char *const versions[] = {"0.1.0", "0.2.0", "0.3.0", "0.6.0", "0.10.0", "1.0.0"};
-    for (size_t i = 0; i < sizeof versions / sizeof versions[0]; i++) {
-        begin_with("a");
-        memcpy(member_named("a")->version, versions[i], strlen(versions[i]) + 1);
-        list_here(0, 0);
-        reconcile_for(10000);
-        CU_ASSERT_TRUE(gv_gossip_lacks_a_list(here));
-        CU_ASSERT_EQUAL(gv_gossip_has_old_member(here), i < 2);
-        end();
-    }
-}
-
-static void a_member_without_a_list_may_list_anything_and_is_old_after_five_seconds(void)
+static void a_member_without_a_list_may_list_anything(void)
 {
     begin_with("a");
-    memcpy(member_named("a")->version, "0.2.0", sizeof "0.2.0");
     list_here(0, 0);
     put_worker(URL, false, THEIRS);
-    reconcile_for(4990);
-    CU_ASSERT_FALSE(gv_gossip_has_old_member(here));
-    reconcile_for(10);
-    CU_ASSERT_TRUE(gv_gossip_has_old_member(here));
-    CU_ASSERT_TRUE(gv_gossip_lacks_a_list(here));
+    reconcile_for(5000);
     CU_ASSERT_TRUE(gv_gossip_may_list(here, "a", gv_slice_text(URL)));
     CU_ASSERT_FALSE(gv_gossip_may_list(here, "here", gv_slice_text(URL)));
     CU_ASSERT_FALSE(gv_gossip_may_list(here, "unknown", gv_slice_text(URL)));
@@ -319,8 +300,6 @@ static void a_member_without_a_list_may_list_anything_and_is_old_after_five_seco
     report(1, "a", GV_MEMBER_LEFT, "");
     reconcile_for(4000);
     CU_ASSERT_STRING_EQUAL(when("remove " URL " orphan"), "3000");
-    CU_ASSERT_FALSE(gv_gossip_has_old_member(here));
-    CU_ASSERT_FALSE(gv_gossip_lacks_a_list(here));
     CU_ASSERT_FALSE(gv_gossip_may_list(here, "a", gv_slice_text(URL)));
     end();
 }
@@ -378,22 +357,6 @@ static void a_listed_url_has_up_to_511_bytes(void)
     end();
 }
 
-static void a_worker_that_was_never_listed_is_an_operators_if_a_member_did_not_mark_those(void)
-{
-    begin_with("");
-    join("a", 1, "0.1.0");
-    put_worker(URL, false, 0);
-    put_worker("http://once-listed", false, THEIRS);
-    list_here(0, 0);
-    reconcile_for(1000);
-    CU_ASSERT_FALSE(record_of(URL)->worker->by_operator);
-    report(1, "a", GV_MEMBER_LEFT, "");
-    reconcile_for(SETTLE_MS);
-    CU_ASSERT_TRUE(record_of(URL)->worker->by_operator);
-    CU_ASSERT_STRING_EQUAL(did("remove"), "remove http://once-listed orphan silent 0");
-    end();
-}
-
 static void a_list_that_is_not_newer_is_ignored(void)
 {
     Mesh__WorkerList empty = MESH__WORKER_LIST__INIT;
@@ -414,11 +377,8 @@ GV_SUITE("gossip/reconciler", GV_CASE(a_write_that_fails_is_repeated_after_the_s
          GV_CASE(an_orphan_is_removed_after_the_settle_time_without_a_list),
          GV_CASE(a_list_withdraws_a_worker_unless_a_source_is_silent_since_a_restart),
          GV_CASE(a_deletion_is_refuted_at_once_by_a_lister_and_after_a_second_by_others),
-         GV_CASE(a_member_whose_list_does_not_arrive_is_old_only_if_its_version_says_so),
-         GV_CASE(a_member_without_a_list_may_list_anything_and_is_old_after_five_seconds),
+         GV_CASE(a_member_without_a_list_may_list_anything),
          GV_CASE(a_joining_node_writes_provisional_records_and_removes_nothing),
          GV_CASE(a_node_that_has_no_list_or_leaves_applies_no_rule),
          GV_CASE(lists_are_paced_to_1000_received_bytes_per_millisecond),
-         GV_CASE(a_listed_url_has_up_to_511_bytes),
-         GV_CASE(a_worker_that_was_never_listed_is_an_operators_if_a_member_did_not_mark_those),
-         GV_CASE(a_list_that_is_not_newer_is_ignored))
+         GV_CASE(a_listed_url_has_up_to_511_bytes), GV_CASE(a_list_that_is_not_newer_is_ignored))

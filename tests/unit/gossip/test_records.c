@@ -134,7 +134,7 @@ static void measurements_are_sent_within_a_second_or_when_they_fade(void)
     }
 }
 
-static void a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it(void)
+static void a_backoff_or_a_correction_is_sent_at_once_and_traffic_goes_with_it(void)
 {
     Mesh__Admission admission = MESH__ADMISSION__INIT;
     Mesh__Load load = load_of(1, 1000);
@@ -149,8 +149,8 @@ static void a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it(vo
         put_load(&load);
         advance(50);
         CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
-        admission.limit_blocks = UINT32_MAX;
-        admission.fell_at = i >= 1 ? UINT32_MAX : 0;
+        admission.backoff_until = UINT32_MAX;
+        admission.sample_total = i >= 1 ? UINT32_MAX : 0;
         admission.correction_blocks = i >= 2 ? -1 : 0;
         put_load(&load);
         advance(50);
@@ -468,5 +468,5 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(of_two_settings_with_one_version_the_greater_origin_wins),
          GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted),
          GV_CASE(streamed_bytes_and_kv_bytes_are_sent_when_they_change_alone),
-         GV_CASE(a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it),
+         GV_CASE(a_backoff_or_a_correction_is_sent_at_once_and_traffic_goes_with_it),
          GV_CASE(measurements_are_sent_within_a_second_or_when_they_fade))

@@ -33,7 +33,7 @@ static void begin_with_all_kinds(void)
     static const uint32_t kinds[] = {GV_KIND_WORKER, GV_KIND_DRAIN, GV_KIND_REMOVAL,
                                      GV_KIND_DEPARTED_MODEL, GV_KIND_SETTING};
     begin();
-    join("n1", 1, NULL);
+    join("n1", 1);
     CU_ASSERT_EQUAL(digest(), 0);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         put(kinds[i], "kept", nullptr, VERSION_MS + i, false);
@@ -90,7 +90,7 @@ static void only_the_newest_4096_tombstones_of_four_kinds_count(void)
                                       UINT64_C(0x32c3b1ccd96377f0), UINT64_C(0xf9ee7c631300ebf9),
                                       UINT64_C(0x343d0b9eb4c54dfd)};
     begin();
-    join("n1", 1, NULL);
+    join("n1", 1);
     for (unsigned i = 0; i < 4100; i++) {
         char key[16];
         (void)snprintf(key, sizeof key, "k%u", i);

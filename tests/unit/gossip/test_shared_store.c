@@ -20,8 +20,8 @@ static void begin_with_two_peers(void)
     heard_count = 0;
     fixture_shared = fixture_shared != NULL ? fixture_shared : note;
     begin();
-    join("x", 1, NULL);
-    join("y", 2, NULL);
+    join("x", 1);
+    join("y", 2);
 }
 
 static const struct gv_shared_record *find(uint32_t kind, const char *key)

@@ -322,7 +322,7 @@ static inline void begin_with_detector(struct gv_gossip_detector detector, const
 #undef START_COUNTER
     advance(0);
     for (size_t i = 0; peers[i] != '\0'; i++) {
-        join((char[]){peers[i], '\0'}, i + 1, NULL);
+        join((char[]){peers[i], '\0'}, i + 1);
     }
     mark();
 }

@@ -171,8 +171,8 @@ static void a_few_slow_answers_are_dropped_and_usual_ones_are_kept(void)
     }
 }
 
-/* Nodes up to version 0.2.0 send no fill. They may believe that an engine holds 2 % of its size. */
-static void estimates_of_old_nodes_count_only_with_decisive_events(void)
+/* A node that has measured no fill may believe that an engine holds 2 % of its size. */
+static void estimates_without_a_fill_count_only_with_decisive_events(void)
 {
     static const struct {
         uint64_t fill_tokens;
@@ -204,4 +204,4 @@ GV_SUITE("mesh/capacity", GV_CASE(a_share_is_the_reported_capacity_up_to_max_tre
          GV_CASE(bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model),
          GV_CASE(a_worker_that_was_slow_is_tried_again),
          GV_CASE(a_few_slow_answers_are_dropped_and_usual_ones_are_kept),
-         GV_CASE(estimates_of_old_nodes_count_only_with_decisive_events))
+         GV_CASE(estimates_without_a_fill_count_only_with_decisive_events))

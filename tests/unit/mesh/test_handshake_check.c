@@ -5,6 +5,7 @@
 #include "support/keys.h"
 #include "support/test_mesh.h"
 
+#include <mesh.pb-c.h>
 #include <stdio.h>
 
 #define VERSION_AT 14 /* its low byte in an opening, behind the head of the frame and the magic */
@@ -82,6 +83,29 @@ static void a_peer_needs_one_version_of_the_protocol_in_common(void)
     end();
 }
 
+static enum gv_refusal refusal_of(struct gv_gossip_hello hello, const char *version)
+{
+    (void)gv_slice_copy_text(gv_slice_text(version), hello.version, sizeof hello.version);
+    return check_hello(&hello).refusal;
+}
+
+static void a_node_before_0_7_0_is_refused_but_no_observer_with_such_a_version(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(refusal_of(ours, "0.1.0"), GV_REFUSAL_PROTOCOL);
+    CU_ASSERT_EQUAL(refusal_of(ours, "0.6.0"), GV_REFUSAL_PROTOCOL);
+    CU_ASSERT_EQUAL(refusal_of(ours, GV_OLDEST_PEER), GV_REFUSAL_NONE);
+    CU_ASSERT_EQUAL(refusal_of(ours, "0.10.0"), GV_REFUSAL_NONE);
+    CU_ASSERT_EQUAL(refusal_of(ours, "1.6.0"), GV_REFUSAL_NONE);
+    struct gv_gossip_hello observer = ours;
+    observer.gossip_addr = (struct gv_addr){};
+    observer.features = MESH__FEATURE__TYPED_RECORDS;
+    CU_ASSERT_EQUAL(refusal_of(observer, "0.1.0"), GV_REFUSAL_NONE);
+    observer.features = 0;
+    CU_ASSERT_EQUAL(refusal_of(observer, "observer"), GV_REFUSAL_PROTOCOL);
+    end();
+}
+
 static void a_peer_that_names_no_fingerprint_key_is_accepted(void)
 {
     begin();
@@ -135,6 +159,7 @@ static void each_kind_of_refusal_has_its_counter(void)
 }
 
 GV_SUITE("mesh/handshake_check", GV_CASE(a_peer_needs_one_version_of_the_protocol_in_common),
+         GV_CASE(a_node_before_0_7_0_is_refused_but_no_observer_with_such_a_version),
          GV_CASE(a_peer_that_names_no_fingerprint_key_is_accepted),
          GV_CASE(a_hello_that_cannot_be_read_is_refused),
          GV_CASE(a_peer_with_another_version_of_sessions_is_refused_with_both_numbers),

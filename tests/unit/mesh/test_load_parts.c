@@ -29,17 +29,13 @@ static void a_record_of_admission_is_read_as_it_was_written(void)
     CU_ASSERT_PTR_NULL(gv_admission_sync_write(&sent, &part));
 }
 
-static void the_limit_of_an_old_node_is_read_and_surplus_samples_are_not(void)
+static void surplus_samples_are_not_read(void)
 {
     uint32_t samples[GV_CACHE_NEWS_SLOTS + 1] = {[GV_CACHE_NEWS_SLOTS - 1] = 5};
     Mesh__Admission part = MESH__ADMISSION__INIT;
-    part.fell_at = 1;
-    part.limit_blocks = 2;
     part.samples = samples;
     part.n_samples = GV_CACHE_NEWS_SLOTS + 1;
     struct gv_swap_record read = gv_admission_sync_read(&part);
-    CU_ASSERT_EQUAL(read.fell_at, 1);
-    CU_ASSERT_EQUAL(read.limit, 2);
     CU_ASSERT_EQUAL(read.samples.count, GV_CACHE_NEWS_SLOTS);
     CU_ASSERT_EQUAL(read.samples.samples[GV_CACHE_NEWS_SLOTS - 1], 5);
 }
@@ -59,5 +55,5 @@ static void a_time_travels_as_an_age_and_zero_stands_for_never(void)
 }
 
 GV_SUITE("mesh/load_parts", GV_CASE(a_record_of_admission_is_read_as_it_was_written),
-         GV_CASE(the_limit_of_an_old_node_is_read_and_surplus_samples_are_not),
+         GV_CASE(surplus_samples_are_not_read),
          GV_CASE(a_time_travels_as_an_age_and_zero_stands_for_never))

@@ -25,14 +25,11 @@ static void begin(void)
 
 static void say_load(const char *node, uint32_t count, uint64_t number)
 {
-    Mesh__Predictions predictions = MESH__PREDICTIONS__INIT;
     Mesh__Load load = MESH__LOAD__INIT;
     load.requests = count;
     load.streamed_bytes = number / 2;
     load.queued_bytes = load.kv_bytes = load.prompt_bytes = load.prompt_tokens = number;
     load.prefill_bytes = load.prefill_us = number;
-    predictions.count = predictions.predicted_tokens = predictions.reported_tokens = number;
-    load.predictions = gv_record_part(&predictions);
     hear(node, GV_KIND_LOAD, WORKER, &load);
 }
 
@@ -265,7 +262,7 @@ static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
     close_records();
 }
 
-static void sequences_that_an_old_node_reports_as_foreign_count_once(void)
+static void sequences_and_foreign_requests_count_as_reported(void)
 {
     Mesh__Load batch = MESH__LOAD__INIT, polled = MESH__LOAD__INIT;
     Mesh__EngineReport report = MESH__ENGINE_REPORT__INIT;
@@ -273,20 +270,20 @@ static void sequences_that_an_old_node_reports_as_foreign_count_once(void)
     batch.requests = 1;
     batch.extra_sequences = 63;
     report.running = 66;
-    report.foreign = 65;
+    report.foreign = 2;
     polled.report = &report;
     begin();
-    hear("new", GV_KIND_LOAD, WORKER, &batch);
-    hear("old", GV_KIND_LOAD, WORKER, &polled);
+    hear("b", GV_KIND_LOAD, WORKER, &batch);
+    hear("c", GV_KIND_LOAD, WORKER, &polled);
     CU_ASSERT_EQUAL(gv_load_sequences(heard()), 64);
     CU_ASSERT(gv_load_heard(mesh.options.load, index_of(WORKER), &stored));
     CU_ASSERT_EQUAL(stored.foreign, 2);
-    hear("new", GV_KIND_LOAD, WORKER, NULL);
+    hear("b", GV_KIND_LOAD, WORKER, NULL);
     CU_ASSERT_EQUAL(gv_load_sequences(heard()), 0);
     close_records();
 }
 
-GV_SUITE("mesh/remote_state", GV_CASE(sequences_that_an_old_node_reports_as_foreign_count_once),
+GV_SUITE("mesh/remote_state", GV_CASE(sequences_and_foreign_requests_count_as_reported),
          GV_CASE(tenant_demands_are_limited_per_node_and_removed_with_it),
          GV_CASE(corrections_are_added_over_nodes_and_leave_with_them),
          GV_CASE(traffic_counts_from_the_first_record_of_each_node_on),

@@ -163,24 +163,6 @@ static void prefill_speed_is_limited_and_rounded(void)
     CU_ASSERT_EQUAL(gv_prefill_speed(1000000, 1000000000), 1);
 }
 
-static void recorded_predictions_are_summed(void)
-{
-    struct gv_load_table *table;
-    CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
-    gv_load_note_prediction(table, 3, 100, 40);
-    gv_load_note_prediction(table, 3, 100,
-                            900); /* more than predicted does not make up for another failure */
-    gv_load_note_prediction(table, 3, 0, 900); /* nothing was predicted */
-    struct gv_load_prompts prompts = gv_load_own_prompts(table, 3);
-    CU_ASSERT_EQUAL(prompts.cache_accuracy.count, 2);
-    CU_ASSERT_EQUAL(prompts.cache_accuracy.predicted, 200);
-    CU_ASSERT_EQUAL(prompts.cache_accuracy.reported, 140);
-    prompts = gv_load_own_prompts(table, 3);
-    CU_ASSERT_EQUAL(prompts.cache_accuracy.count,
-                    2); /* these sums only grow, because others compute differences */
-    gv_load_free(table);
-}
-
 static void conclusions_have_defaults_and_reports_are_known_by_kind(void)
 {
     struct gv_load_table *table;
@@ -213,5 +195,5 @@ GV_SUITE("routing/cache_accuracy",
          GV_CASE(after_a_flush_only_new_hits_prove_a_depth),
          GV_CASE(misses_are_dropped_when_somebody_else_finds_the_cache_emptied),
          GV_CASE(an_engine_that_often_misses_needs_a_longer_row),
-         GV_CASE(prefill_speed_is_limited_and_rounded), GV_CASE(recorded_predictions_are_summed),
+         GV_CASE(prefill_speed_is_limited_and_rounded),
          GV_CASE(conclusions_have_defaults_and_reports_are_known_by_kind))

@@ -49,25 +49,6 @@ static void spending_outlives_its_node_and_expires_on_time_however_often_it_is_p
     }
 }
 
-static void an_old_node_counts_once_if_it_returns_and_expires_evenly_if_not(void)
-{
-    struct gv_token_limiter *node = open_run(0, 1000000);
-    const struct gv_token_limiter_report old = {.id = 1, .spent = 800};
-    struct gv_token_limiter_report told = {.id = 1};
-    for (uint64_t now_ms = 0; now_ms <= 1000; now_ms += 1000) {
-        CU_ASSERT_EQUAL(gv_token_limiter_apply_report(node, 7, &old, now_ms), GV_OK);
-        gv_token_limiter_inherit(node, &told, now_ms);
-        CU_ASSERT_DOUBLE_EQUAL(used_at(node, now_ms, &told), 800, 0);
-        gv_token_limiter_depart(node, 7, 1, now_ms);
-        CU_ASSERT_DOUBLE_EQUAL(used_at(node, now_ms, &told), 800, 0);
-    }
-    CU_ASSERT_DOUBLE_EQUAL(used_at(node, 32000, &told), 400, 0);
-    CU_ASSERT_DOUBLE_EQUAL(used_at(node, 62000, &told), 0, 0);
-    CU_ASSERT(told.is_departed);
-    CU_ASSERT_EQUAL(told.spent, 0);
-    gv_token_limiter_free(node);
-}
-
 static void departed_spending_is_bounded_in_nodes_and_in_time(void)
 {
     struct gv_token_limiter *first = open_run(0, 1000000);
@@ -99,7 +80,12 @@ static void the_next_run_inherits_what_was_spent_and_held_through_every_node(voi
     struct gv_charge open = charge_of(1, 100, 20);
     CU_ASSERT(gv_token_limiter_ask(node, &open, 0));
     for (uint64_t other = 1; other <= 4; other++) {
-        const struct gv_token_limiter_report report = {.id = 1, .spent = 1000U << other};
+        /* All of it expires in second 1060. */
+        const struct gv_token_limiter_report report = {.id = 1,
+                                                       .spent = 1000U << other,
+                                                       .origin = other,
+                                                       .expiries = UINT64_C(0x0101010101010101) *
+                                                                   (1060 % 256)};
         CU_ASSERT_EQUAL(gv_token_limiter_apply_report(node, other, &report, 0), GV_OK);
     }
     gv_token_limiter_depart(node, 2, 1, 0);
@@ -182,7 +168,6 @@ static void expiries_follow_the_wall_clock_but_not_its_jitter(void)
 
 GV_SUITE("routing/departed_spending",
          GV_CASE(spending_outlives_its_node_and_expires_on_time_however_often_it_is_passed_on),
-         GV_CASE(an_old_node_counts_once_if_it_returns_and_expires_evenly_if_not),
          GV_CASE(departed_spending_is_bounded_in_nodes_and_in_time),
          GV_CASE(the_next_run_inherits_what_was_spent_and_held_through_every_node),
          GV_CASE(each_eighth_counts_until_the_end_of_its_second),

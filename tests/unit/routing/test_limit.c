@@ -346,19 +346,6 @@ static void the_samples_and_the_backoff_of_another_node_count_once(void)
     close_node(&node);
 }
 
-static void each_fall_of_the_limit_of_an_old_node_is_a_miss(void)
-{
-    struct gv_swap_record known = {.correction = 0};
-    begin();
-    for (uint32_t i = 0; i < 20; i++) {
-        const struct gv_swap_record record = {.fell_at = now_stamp() + i / 2, .limit = 500 - i / 2};
-        gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
-    }
-    CU_ASSERT_EQUAL(total_of(cache()->misses), 9);
-    GV_ASSERT_THAT(limit(), <=, 500);
-    close_node(&node);
-}
-
 /* That version saved its window, and histograms with four classes for each doubling. */
 static void the_measurements_of_version_0_5_keep_their_distances(void)
 {
@@ -435,7 +422,6 @@ GV_SUITE("routing/limit", GV_CASE(the_limit_finds_any_size_and_follows_a_cache_t
          GV_CASE(a_limit_that_prevents_no_misses_is_taken_back_for_ever_longer),
          GV_CASE(a_trial_expects_hits_only_of_turns_that_reach_their_rank),
          GV_CASE(the_samples_and_the_backoff_of_another_node_count_once),
-         GV_CASE(each_fall_of_the_limit_of_an_old_node_is_a_miss),
          GV_CASE(the_measurements_of_version_0_5_keep_their_distances),
          GV_CASE(another_node_sees_a_suspension_until_it_expires_or_its_node_is_gone),
          GV_CASE(nonsense_from_another_node_changes_nothing))

@@ -147,20 +147,6 @@ static void only_a_request_that_needs_a_slot_may_pass_the_first(void)
     end(waiters, 3);
 }
 
-static void while_the_queues_are_suspended_every_request_is_exempt(void)
-{
-    struct waiter waiters[] = {waiter_of(0, GV_PRIORITY_BULK), waiter_of(0, GV_PRIORITY_BULK)};
-    begin();
-    hold(&waiters[0]);
-    hold(&waiters[1]);
-    gv_queues_suspend(queues, true);
-    CU_ASSERT_EQUAL(status_of(&waiters[1]).position, GV_POSITION_EXEMPT);
-    CU_ASSERT_FALSE(status_of(&waiters[1]).keeps_waiting);
-    gv_queues_suspend(queues, false);
-    CU_ASSERT_EQUAL(status_of(&waiters[1]).position, GV_POSITION_BEHIND);
-    end(waiters, 2);
-}
-
 static void other_clients_learn_that_a_tenant_waits_for_slots(void)
 {
     struct waiter waiters[] = {waiter_of(1, GV_PRIORITY_DEFAULT), waiter_of(0, GV_PRIORITY_DEFAULT),
@@ -413,7 +399,6 @@ GV_SUITE("routing/queues", GV_CASE(the_expected_wait_is_what_is_ahead_over_the_r
          GV_CASE(a_charge_changes_the_order_without_a_tick),
          GV_CASE(service_fades_and_counts_only_while_there_is_a_queue),
          GV_CASE(only_a_request_that_needs_a_slot_may_pass_the_first),
-         GV_CASE(while_the_queues_are_suspended_every_request_is_exempt),
          GV_CASE(other_clients_learn_that_a_tenant_waits_for_slots),
          GV_CASE(credit_is_earned_by_waiting_and_spent_by_a_release),
          GV_CASE(releases_with_room_run_up_debt_to_a_quarter_of_the_longest_wait),

@@ -88,7 +88,7 @@ PANIC = Maybe(flag("Present while requests are tried on workers that are not rea
 SCHEMAS: dict[str, Json] = {
     "Traffic": record(
         """Rates over the dashboard's window. Percentiles of the cluster, of nodes and of groups are within 10 % of the
-        access log's. Those of workers, and TTFT beside a node of 0.2.0, come from coarser buckets.""",
+        access log's. Those of workers come from coarser buckets.""",
         **TRAFFIC,
     ),
     "Saturation": record(

@@ -27,9 +27,8 @@ KEY = text("`POOL::MODEL`")
 
 ADMISSION: Members = {
     "state": word(
-        "on, off, suspended, unsized",
+        "on, off, unsized",
         """`on`: requests are queued when engines are at capacity. `off`: this node has `--admission off`.
-        `suspended`: a node of 0.2.0 or older is a member, so nothing is queued.
         `unsized`: no ready worker has a cache of known size, so a size is assumed.""",
     ),
     "note": text("A sentence, if admission control has no effect or only some."),

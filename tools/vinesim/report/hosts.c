@@ -208,9 +208,12 @@ static bool knows_all(const struct fleet *fleet, uint32_t i)
     const struct gv_gossip *engine = fleet->world->nodes[i].engine;
     uint32_t count = fleet->options.count;
     bool knows = gv_gossip_is_ready(engine) && gv_gossip_active(engine) == count &&
-                 fleet->hosts[i].loads_known == count - 1 && !gv_gossip_lacks_a_list(engine);
+                 fleet->hosts[i].loads_known == count - 1;
     for (uint32_t worker = 0; knows && worker < count; worker++) {
-        knows = gv_gossip_find_engine(engine, gv_slice_text(world_worker_url(worker))) != NULL;
+        /* Only a node whose list is missing may list a worker that does not exist. */
+        knows =
+            gv_gossip_find_engine(engine, gv_slice_text(world_worker_url(worker))) != NULL &&
+            !gv_gossip_may_list(engine, fleet->world->nodes[worker].name, gv_slice_text("none"));
     }
     return knows;
 }

@@ -129,7 +129,7 @@ static void tell_engine(struct lists *lists, struct node_state *node)
     bool has_changed = node->generation != at->generation;
     if (has_changed) {
         node->generation = at->generation;
-        node->told = (struct lists_node){.is_old = false};
+        node->told = (struct lists_node){.is_listless = false};
     }
     for (uint32_t worker = 0; worker < WORLD_WORKERS; worker++) {
         struct gv_slice url = gv_slice_text(world_worker_url(worker));
@@ -237,7 +237,7 @@ static void check_present(struct lists *lists, uint32_t worker, uint32_t lister)
         return;
     }
     for (uint32_t i = 0; i < world->options.node_count; i++) {
-        if (!lists->nodes[i].told.is_old && are_in_touch(lists, i, lister) &&
+        if (!lists->nodes[i].told.is_listless && are_in_touch(lists, i, lister) &&
             lists_record(lists, i, worker) == NULL) {
             world_fail(world, "%s lacks worker %u, which %s lists", world->nodes[i].name, worker,
                        world->nodes[lister].name);
@@ -269,7 +269,7 @@ static void check(struct lists *lists)
 {
     uint32_t count = lists->world->options.node_count;
     for (uint32_t i = 0; i < count; i++) {
-        if (lists->nodes[i].wanted.is_old || lists->nodes[i].wanted.silent_sources != 0) {
+        if (lists->nodes[i].wanted.is_listless || lists->nodes[i].wanted.silent_sources != 0) {
             lists->fault_at_ms = now_ms(lists);
         }
     }
@@ -294,9 +294,9 @@ void lists_run(struct lists *lists, uint64_t ms)
             struct node_state *node = &lists->nodes[i];
             bool has_started = node->generation != world->nodes[i].generation;
             bool has_turn = (step + i) % (GV_RECONCILE_EVERY_MS / STEP_MS) == 0 || has_started;
-            if (node->wanted.is_old) {
+            if (node->wanted.is_listless) {
                 node->generation = world->nodes[i].generation;
-                node->told = (struct lists_node){.is_old = true};
+                node->told = (struct lists_node){.is_listless = true};
             } else if (has_turn && world_is_up(world, i) &&
                        world->nodes[i].paused_until_us <= world->now_us) {
                 take_turn(lists, node);

@@ -21,7 +21,7 @@
 struct lists_node {
     uint32_t descriptions[WORLD_WORKERS]; /* 0: not listed */
     uint32_t silent_sources;
-    bool is_old; /* it publishes no list */
+    bool is_listless; /* it publishes no list */
 };
 
 /** Attach lists to a world, which owns them from here on. NULL: out of memory. */

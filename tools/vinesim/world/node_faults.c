@@ -102,23 +102,6 @@ bool world_lose_disk(struct world *world, uint32_t i)
     return true;
 }
 
-void world_set_legacy(struct world *world, uint32_t i, bool is_legacy)
-{
-    GV_ASSERT(!world_is_up(world, i));
-    world->nodes[i].is_legacy = is_legacy;
-    world_note(world, "%s is %s", world->nodes[i].name, is_legacy ? "rolled back" : "upgraded");
-}
-
-bool world_has_legacy_node(const struct world *world)
-{
-    for (uint32_t i = 0; i < world_slots(world); i++) {
-        if (world_is_up(world, i) && world->nodes[i].is_legacy) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool world_start_twin(struct world *world, uint32_t i)
 {
     uint32_t slot = world->options.node_count;
@@ -130,7 +113,6 @@ bool world_start_twin(struct world *world, uint32_t i)
     memcpy(twin->name, first->name, sizeof twin->name);
     twin->skew_ms = first->skew_ms;
     twin->true_skew_ms = first->true_skew_ms;
-    twin->is_legacy = first->is_legacy;
     twin->keys = first->keys;
     twin->incarnation = first->incarnation;
     world->twin_of = i;

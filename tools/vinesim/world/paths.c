@@ -185,19 +185,6 @@ static void make_link(struct world *world, uint32_t a, uint32_t b)
     }
 }
 
-/* An old release neither asks for a detour nor is one, so it needs all its links. */
-static void link_legacy_nodes(struct world *world)
-{
-    for (uint32_t a = 0; a < world_slots(world); a++) {
-        for (uint32_t b = 0; world->nodes[a].is_legacy && b < world_slots(world); b++) {
-            if (a != b && world_is_up(world, a) && world_is_up(world, b) &&
-                !paths_have_link(world, a, b)) {
-                make_link(world, a, b);
-            }
-        }
-    }
-}
-
 /* A mesh that relays uses only the links to a dozen neighbours, which hashes choose. Some of them
  * remain if a node has two thirds of its links. */
 static void link_to_most(struct world *world, uint32_t i)
@@ -237,7 +224,7 @@ static void link_to_seeds(struct world *world)
 static bool can_forward(const struct world *world, uint32_t i)
 {
     bool is_copy = i == world->options.node_count && world_is_up(world, world->twin_of);
-    return world_is_up(world, i) && !world->nodes[i].is_legacy && !is_copy;
+    return world_is_up(world, i) && !is_copy;
 }
 
 static void mark_reached(const struct world *world, uint32_t from, bool *is_reached)
@@ -269,7 +256,6 @@ void paths_connect_all(struct world *world)
             link_to_most(world, i);
         }
     }
-    link_legacy_nodes(world);
     for (uint32_t i = 0; i < world_slots(world); i++) {
         if (can_forward(world, i) && !is_reached[i]) {
             if (last != UINT32_MAX) {

@@ -3,7 +3,7 @@
  */
 #include "record_values.h"
 
-#include "gossip/legacy/forms.h"
+#include "gossip/records/kinds.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 
@@ -28,11 +28,6 @@ const struct record_kind record_node_kinds[] = {
 #include "grapevine/gossip/record_kinds.def"
     {RECORD_UNKNOWN_NODE, GV_RECORD_KEY_MAX, "unknown kind", &mesh__health__descriptor},
     {RECORD_UNKNOWN_EXPIRING, GV_RECORD_KEY_MAX, "unknown notice", &mesh__health__descriptor}};
-
-bool record_has_old_form(const struct record_kind *kind)
-{
-    return gv_legacy_knows(kind->number);
-}
 
 uint32_t record_lifetime_ms(const struct record_kind *kind)
 {
@@ -121,7 +116,7 @@ static size_t make_item(const struct maker *maker, const ProtobufCFieldDescripto
 }
 
 /* The lists of one message are equally long, and ascend, as a WorkerList needs it. The parts of a
- * value have all their numbers, since the old forms drop sums whose count is 0. */
+ * value have all their fields, since the target of a rule needs its model. */
 static void *make_message(const struct maker *maker, const ProtobufCMessageDescriptor *type,
                           bool is_sparse)
 {
@@ -152,74 +147,12 @@ void *record_value_random(const struct record_kind *kind, struct gv_arena *arena
     void *value;
     do {
         value = make_message(&(struct maker){arena, prng}, kind->type, true);
-        if (kind->type == &mesh__worker__descriptor) {
-            ((Mesh__Worker *)value)->is_split = false; /* the old form lacks it */
-        }
     } while (kind->type->n_fields > 0 && protobuf_c_message_get_packed_size(value) == 0);
     return value;
 }
 
-static uint16_t hash_bytes(struct gv_slice packed)
+uint16_t record_value_hash(struct gv_slice packed)
 {
     static const uint64_t secret[2] = {17, 19};
     return packed.len == 0 ? 0 : (uint16_t)(1 + gv_siphash(secret, packed) % UINT16_MAX);
-}
-
-/* The old form of an engine's report has no serial, deferred requests or store, and its age grows
- * at each relay. That of a load has no sums of contexts. */
-static uint16_t hash_load(struct gv_slice packed)
-{
-    uint8_t bytes[GV_UNKNOWN_VALUE_MAX];
-    Mesh__Load *load = mesh__load__unpack(NULL, packed.len, packed.data);
-    GV_ASSERT(load != NULL && packed.len <= sizeof bytes);
-    if (load->report != NULL) {
-        load->report->serial = 0;
-        load->report->deferred = 0;
-        load->report->has_store = false;
-        load->report->age_ms = 0;
-    }
-    Mesh__Load compared = *load;
-    compared.contexts = NULL;
-    size_t len = mesh__load__pack(&compared, bytes);
-    mesh__load__free_unpacked(load, NULL);
-    return hash_bytes(gv_slice_of(bytes, len));
-}
-
-/* The old form of a queue knows nothing of starts and of its flows' memory. */
-static uint16_t hash_queue(struct gv_slice packed)
-{
-    uint8_t bytes[GV_UNKNOWN_VALUE_MAX];
-    Mesh__Queue *queue = mesh__queue__unpack(NULL, packed.len, packed.data);
-    GV_ASSERT(queue != NULL && packed.len <= sizeof bytes);
-    queue->first_deferral = MESH__QUEUE__DEFERRAL__DEFERRAL_UNKNOWN;
-    queue->begun_ms = 0;
-    for (size_t i = 0; i < queue->n_flows; i++) {
-        queue->flows[i]->held_bytes = 0;
-    }
-    size_t len = mesh__queue__pack(queue, bytes);
-    mesh__queue__free_unpacked(queue, NULL);
-    return hash_bytes(gv_slice_of(bytes, len));
-}
-
-/* The old form has neither an order nor a queue limit. */
-static uint16_t hash_health(struct gv_slice packed)
-{
-    uint8_t bytes[GV_UNKNOWN_VALUE_MAX];
-    Mesh__Health *health = mesh__health__unpack(NULL, packed.len, packed.data);
-    GV_ASSERT(health != NULL && packed.len <= sizeof bytes);
-    health->ordered_at_ms = 0;
-    health->halts = 0;
-    health->queue_limit = 0;
-    size_t len = mesh__health__pack(health, bytes);
-    mesh__health__free_unpacked(health, NULL);
-    return hash_bytes(gv_slice_of(bytes, len));
-}
-
-uint16_t record_value_hash(uint32_t number, struct gv_slice packed)
-{
-    return packed.len == 0            ? 0
-           : number == GV_KIND_LOAD   ? hash_load(packed)
-           : number == GV_KIND_HEALTH ? hash_health(packed)
-           : number == GV_KIND_QUEUE  ? hash_queue(packed)
-                                      : hash_bytes(packed);
 }

@@ -44,9 +44,6 @@ enum {
 extern const struct record_kind record_shared_kinds[RECORD_SHARED_KINDS];
 extern const struct record_kind record_node_kinds[RECORD_NODE_KINDS];
 
-/** Do releases up to 0.4.0 know the kind? */
-bool record_has_old_form(const struct record_kind *kind);
-
 /** The lifetime of the node records of the kind; 0: none. */
 uint32_t record_lifetime_ms(const struct record_kind *kind);
 
@@ -55,12 +52,11 @@ uint32_t record_lifetime_ms(const struct record_kind *kind);
 struct gv_slice record_key(const struct record_kind *kind, uint32_t number);
 uint32_t record_key_number(struct gv_slice key);
 
-/** A value in `arena`, which both forms can carry. It is empty only if its message has no
- * fields. Aborts when out of memory. */
+/** A value in `arena`. It is empty only if its message has no fields. Aborts when out of memory. */
 void *record_value_random(const struct record_kind *kind, struct gv_arena *arena,
                           struct gv_prng *prng);
 
-/** A hash of a packed value of the kind `number`; 0 only for an empty one. */
-uint16_t record_value_hash(uint32_t number, struct gv_slice packed);
+/** A hash of a packed value; 0 only for an empty one. */
+uint16_t record_value_hash(struct gv_slice packed);
 
 #endif

@@ -3,7 +3,6 @@
  */
 #include "records.h"
 
-#include "gossip/overlay/neighbours.h"
 #include "gossip/records/kinds.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
@@ -38,7 +37,6 @@ struct slot {
     uint64_t ends_at_us[RECORD_NODE_KINDS][RECORD_KEYS]; /* 0: no lifetime */
     uint64_t list_version;
     struct registers shared;
-    uint32_t group; /* the first slot that typed sessions connect it with */
 };
 
 struct records {
@@ -46,7 +44,6 @@ struct records {
     struct slot *slots;           /* owned */
     struct node_values *received; /* owned; by slot, then by number in the name */
     struct gv_arena value;
-    struct registers pinned;
 };
 
 struct records *records_new(struct world *world)
@@ -85,18 +82,17 @@ static struct node_values *received_from(struct records *records, uint32_t i, ui
 
 void records_start(struct records *records, uint32_t i)
 {
-    records->slots[i] = (struct slot){.group = i};
+    records->slots[i] = (struct slot){.list_version = 0};
     memset(received_from(records, i, 0), 0,
            records->world->options.node_count * sizeof *records->received);
 }
 
 /* ---- writing ---- */
 
-static bool can_write(const struct world *world, uint32_t i, const struct record_kind *kind)
+static bool can_write(const struct world *world, uint32_t i)
 {
     const struct world_node *node = &world->nodes[i];
-    return node->engine != NULL && node->paused_until_us <= world->now_us &&
-           (!node->is_legacy || record_has_old_form(kind));
+    return node->engine != NULL && node->paused_until_us <= world->now_us;
 }
 
 static void write_shared(struct records *records, struct gv_prng *prng, uint32_t i, uint32_t row,
@@ -104,7 +100,7 @@ static void write_shared(struct records *records, struct gv_prng *prng, uint32_t
 {
     struct world *world = records->world;
     const struct record_kind *kind = &record_shared_kinds[row];
-    if (!can_write(world, i, kind)) {
+    if (!can_write(world, i)) {
         return;
     }
     gv_arena_reset(&records->value);
@@ -127,7 +123,7 @@ static void write_own(struct records *records, uint32_t i, uint32_t row, uint32_
     struct slot *slot = &records->slots[i];
     const struct record_kind *kind = &record_node_kinds[row];
     bool is_list = kind->number == GV_KIND_WORKER_LIST; /* a node never takes its list back */
-    if (!can_write(world, i, kind) || (is_list && prng == NULL)) {
+    if (!can_write(world, i) || (is_list && prng == NULL)) {
         return;
     }
     gv_arena_reset(&records->value);
@@ -143,7 +139,7 @@ static void write_own(struct records *records, uint32_t i, uint32_t row, uint32_
     bool is_packed = gv_kind_pack(&records->value, record.value, &packed);
     GV_ASSERT(is_packed);
     uint32_t key = record_key_number(record.key);
-    slot->written.hashes[row][key] = record_value_hash(kind->number, packed);
+    slot->written.hashes[row][key] = record_value_hash(packed);
     slot->ends_at_us[row][key] =
         record.lifetime_ms != 0 ? world->now_us + (uint64_t)record.lifetime_ms * 1000 : 0;
     gv_gossip_put_own(world->nodes[i].engine, &record, world_now(world, i));
@@ -172,13 +168,6 @@ void records_write_each_kind(struct records *records, struct gv_prng *prng, uint
     }
 }
 
-void records_delete_own(struct records *records, uint32_t i)
-{
-    for (uint32_t at = 0; at < RECORD_NODE_KINDS * RECORD_KEYS; at++) {
-        write_own(records, i, at / RECORD_KEYS, at % RECORD_KEYS, NULL);
-    }
-}
-
 /* ---- receiving ---- */
 
 static uint32_t row_of(const struct record_kind *kinds, uint32_t count, uint32_t number)
@@ -190,13 +179,13 @@ static uint32_t row_of(const struct record_kind *kinds, uint32_t count, uint32_t
     return row;
 }
 
-/* false: nobody writes such a record, or node `i` cannot have it. */
+/* false: nobody writes such a record. */
 static bool is_expected(struct records *records, uint32_t i, const struct record_kind *kind,
                         uint32_t key)
 {
     const struct world_node *node = &records->world->nodes[i];
-    if (kind == NULL || key >= RECORD_KEYS || (node->is_legacy && !record_has_old_form(kind))) {
-        world_fail(records->world, "%s got a record that it cannot have", node->name);
+    if (kind == NULL || key >= RECORD_KEYS) {
+        world_fail(records->world, "%s got a record that nobody writes", node->name);
         return false;
     }
     return true;
@@ -208,8 +197,7 @@ void records_receive_node(struct records *records, uint32_t i, uint32_t about,
     uint32_t row = row_of(record_node_kinds, RECORD_NODE_KINDS, record->kind);
     uint32_t key = record_key_number(record->key);
     if (is_expected(records, i, row < RECORD_NODE_KINDS ? &record_node_kinds[row] : NULL, key)) {
-        received_from(records, i, about)->hashes[row][key] =
-            record_value_hash(record->kind, record->packed);
+        received_from(records, i, about)->hashes[row][key] = record_value_hash(record->packed);
     }
 }
 
@@ -252,21 +240,17 @@ static void end_lifetimes(struct slot *slot, uint64_t now_us)
 }
 
 /* Does node `i` have the records of node `about` as they were written? */
-static bool has_heard(struct records *records, uint32_t i, uint32_t about, bool has_legacy_relay,
-                      bool reports)
+static bool has_heard(struct records *records, uint32_t i, uint32_t about, bool reports)
 {
     static const struct node_values nothing = {.hashes = {{0}}};
     struct world *world = records->world;
     uint32_t slot;
     bool is_held = world_holders(world, about, &slot) > 0;
-    bool may_lack =
-        world->nodes[i].is_legacy || (has_legacy_relay && is_held && !world->nodes[slot].is_legacy);
     const struct node_values *written = is_held ? &records->slots[slot].written : &nothing;
     const struct node_values *received = received_from(records, i, about);
     for (uint32_t row = 0; row < RECORD_NODE_KINDS; row++) {
         const struct record_kind *kind = &record_node_kinds[row];
-        if (memcmp(written->hashes[row], received->hashes[row], sizeof written->hashes[row]) != 0 &&
-            (record_has_old_form(kind) || !may_lack)) {
+        if (memcmp(written->hashes[row], received->hashes[row], sizeof written->hashes[row]) != 0) {
             if (reports) {
                 world_fail(world, "%s has not heard what %s says: %s", world->nodes[i].name,
                            world->nodes[about].name, kind->name);
@@ -281,15 +265,13 @@ static bool has_heard(struct records *records, uint32_t i, uint32_t about, bool 
 static bool has_node_records(struct records *records, bool reports)
 {
     struct world *world = records->world;
-    bool has_legacy_relay =
-        world->options.node_count > GV_DIRECT_MEMBERS_MAX && world_has_legacy_node(world);
     for (uint32_t i = 0; i < world_slots(world); i++) {
         end_lifetimes(&records->slots[i], world->now_us);
     }
     for (uint32_t i = 0; i < world_slots(world); i++) {
         for (uint32_t j = 0; world_is_up(world, i) && j < world->options.node_count; j++) {
             bool is_own = strcmp(world->nodes[i].name, world->nodes[j].name) == 0;
-            if (!is_own && !has_heard(records, i, j, has_legacy_relay, reports)) {
+            if (!is_own && !has_heard(records, i, j, reports)) {
                 return false;
             }
         }
@@ -298,25 +280,6 @@ static bool has_node_records(struct records *records, bool reports)
 }
 
 /* ---- checking shared records ---- */
-
-static void find_groups(struct records *records)
-{
-    const struct world *world = records->world;
-    for (uint32_t i = 0; i < world_slots(world); i++) {
-        records->slots[i].group = i;
-    }
-    for (size_t at = 0; at < world->connection_count; at++) {
-        const struct world_pipe *ends = world->connections[at].end;
-        uint32_t a = records->slots[ends[0].node].group, b = records->slots[ends[1].node].group;
-        bool joins = a != b && ends[0].open && ends[1].open &&
-                     !world->nodes[ends[0].node].is_legacy && !world->nodes[ends[1].node].is_legacy;
-        for (uint32_t i = 0; joins && i < world_slots(world); i++) {
-            if (records->slots[i].group == (a < b ? b : a)) {
-                records->slots[i].group = a < b ? a : b;
-            }
-        }
-    }
-}
 
 /* Deleted records are garbage collected, at different times when clocks differ, so a deleted record
  * equals one that does not exist. */
@@ -331,25 +294,19 @@ static bool is_same(const struct version *a, const struct version *b)
                                 a->origin == b->origin && a->value == b->value);
 }
 
-/* Does node `i` have the records of one kind that node `other` has, and none older than pinned? */
+/* Does node `i` have the records of one kind that node `other` has? */
 static bool has_kind(struct records *records, uint32_t i, uint32_t other, uint32_t row,
                      bool reports)
 {
     struct world *world = records->world;
-    bool is_owed = record_has_old_form(&record_shared_kinds[row]) || !world_has_legacy_node(world);
     for (uint32_t key = 0; key < RECORD_KEYS; key++) {
-        const struct version *own = &records->slots[i].shared.versions[row][key];
-        const struct version *pinned = &records->pinned.versions[row][key];
-        bool differs = !is_same(own, &records->slots[other].shared.versions[row][key]);
-        bool is_lost = is_owed && own->version_ms < pinned->version_ms && !are_absent(own, pinned);
-        if (reports && differs) {
-            world_fail(world, "%s and %s differ in shared records: %s %u", world->nodes[other].name,
-                       world->nodes[i].name, record_shared_kinds[row].name, key);
-        } else if (reports && is_lost) {
-            world_fail(world, "%s has lost a shared record: %s %u", world->nodes[i].name,
-                       record_shared_kinds[row].name, key);
-        }
-        if (differs || is_lost) {
+        if (!is_same(&records->slots[i].shared.versions[row][key],
+                     &records->slots[other].shared.versions[row][key])) {
+            if (reports) {
+                world_fail(world, "%s and %s differ in shared records: %s %u",
+                           world->nodes[other].name, world->nodes[i].name,
+                           record_shared_kinds[row].name, key);
+            }
             return false;
         }
     }
@@ -359,34 +316,16 @@ static bool has_kind(struct records *records, uint32_t i, uint32_t other, uint32
 static bool has_shared_records(struct records *records, bool reports)
 {
     struct world *world = records->world;
-    bool is_mixed = world_has_legacy_node(world);
     uint32_t first = UINT32_MAX;
-    find_groups(records);
     for (uint32_t i = 0; i < world_slots(world); i++) {
         first = first == UINT32_MAX && world_is_up(world, i) ? i : first;
         for (uint32_t row = 0; world_is_up(world, i) && row < RECORD_SHARED_KINDS; row++) {
-            bool is_everywhere = !is_mixed || record_has_old_form(&record_shared_kinds[row]);
-            uint32_t other = is_everywhere ? first : records->slots[i].group;
-            if (!has_kind(records, i, other, row, reports)) {
+            if (!has_kind(records, i, first, row, reports)) {
                 return false;
             }
         }
     }
     return true;
-}
-
-void records_pin(struct records *records)
-{
-    for (uint32_t i = 0; i < world_slots(records->world); i++) {
-        for (uint32_t at = 0; at < RECORD_SHARED_KINDS * RECORD_KEYS; at++) {
-            uint32_t row = at / RECORD_KEYS, key = at % RECORD_KEYS;
-            const struct version *own = &records->slots[i].shared.versions[row][key];
-            if (world_is_up(records->world, i) &&
-                own->version_ms > records->pinned.versions[row][key].version_ms) {
-                records->pinned.versions[row][key] = *own;
-            }
-        }
-    }
 }
 
 bool records_check(struct records *records, uint64_t within_ms)

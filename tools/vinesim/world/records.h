@@ -4,18 +4,11 @@
  *
  * Node records vanish with their node, or at the end of their lifetime. Shared records are
  * last-writer-wins registers: a node must never go back to an older one.
- *
- * A kind without an old form never reaches a legacy node. Its shared records must be equal on nodes
- * that typed sessions connect. Its node records must be on all other nodes, unless the mesh relays
- * and has a legacy node, which may stand anywhere in the tree.
  */
 #ifndef VINESIM_RECORDS_H
 #define VINESIM_RECORDS_H
 
 #include "record_values.h"
-
-/* Records that a legacy relay has dropped are repeated every 30 s, and then have to spread. */
-#define RECORDS_REPEAT_MS 33000
 
 /** Attach the checks to a world that has not started yet, which owns them from here on. NULL: out
  * of memory. */
@@ -24,22 +17,16 @@ void records_free(struct records *records);
 
 /** Node `i` has started anew: it has written and received nothing. */
 void records_start(struct records *records, uint32_t i);
-/** Node `i` writes or deletes one record, of any kind that its release can have. */
+/** Node `i` writes or deletes one record, of any kind. */
 void records_change_random(struct records *records, struct gv_prng *prng, uint32_t i);
-/** Node `i` writes one record of each such kind. */
+/** Node `i` writes one record of each kind. */
 void records_write_each_kind(struct records *records, struct gv_prng *prng, uint32_t i);
-/** Node `i` deletes all its node records but its list. */
-void records_delete_own(struct records *records, uint32_t i);
 
 /* Node `i` received a record. */
 void records_receive_node(struct records *records, uint32_t i, uint32_t about,
                           const struct gv_node_record *record);
 void records_receive_shared(struct records *records, uint32_t i,
                             const struct gv_shared_record *record);
-
-/** The newest shared records that running nodes have now must not be lost from here on. Kinds
- * without an old form may be missing while a legacy node runs. */
-void records_pin(struct records *records);
 
 /* When a check returns false, world_fail() has been called. */
 

@@ -183,10 +183,6 @@ void world_make_engine(struct world *world, uint32_t i)
     options.boot_id = node->boot_id;
     options.incarnation = node->incarnation;
     options.block_bytes = 64;
-    if (node->is_legacy) {
-        options.features_off |= MESH__FEATURE__TYPED_RECORDS | MESH__FEATURE__DETOURS;
-        memcpy(options.version, "0.4.0", sizeof "0.4.0");
-    }
     if (options.batch_cache_bytes == 0 && world->options.node_count > WORLD_SMALL) {
         options.batch_cache_bytes = BATCH_CACHE_BYTES_LARGE;
     }
@@ -257,8 +253,7 @@ void world_start(struct world *world, uint32_t i)
         records_start(world->records, i);
     }
     world->up_count += 1;
-    world_note(world, "%s starts, life %u%s", node->name, node->generation,
-               node->is_legacy ? ", as 0.4.0" : "");
+    world_note(world, "%s starts, life %u", node->name, node->generation);
     struct gv_gossip_seed seeds[WORLD_SMALL];
     uint32_t seed_count = world_seed_count(world);
     for (uint32_t j = 0; j < seed_count; j++) {

@@ -224,8 +224,6 @@ struct gv_working_set gv_working_set_bounds(const struct gv_swapper *swapper, ui
 /* A node's part of a worker's admission state, as it is sent to the other nodes. */
 struct gv_swap_record {
     uint32_t backoff_until;
-    uint32_t fell_at; /* Nodes up to 0.5.0 send no samples, but when misses last lowered ... */
-    uint64_t limit;   /* ... their limit, and that limit in blocks. */
     struct gv_cache_news samples;
     uint64_t store_reading; /* see store_table.h */
     int64_t correction;     /* blocks of the node's running requests, less those it has excluded */

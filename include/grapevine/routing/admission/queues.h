@@ -143,12 +143,6 @@ GV_MUST_USE enum gv_err gv_queues_new(struct gv_queues **queues);
 /** Free the queues, which must be empty. NULL is fine. */
 void gv_queues_free(struct gv_queues *queues);
 
-/** Switch admission off for all requests, or on again. It is off while the cluster has a node of
- * version 0.2.0 or older: such a node holds nothing back, and would take the room that the other
- * nodes' requests wait for. */
-void gv_queues_suspend(struct gv_queues *queues, bool is_suspended);
-bool gv_queues_are_suspended(const struct gv_queues *queues);
-
 /** Say whether a node has stopped responding without having left. It may be beyond a partition. */
 void gv_queues_set_lost_node(struct gv_queues *queues, bool has_lost_node);
 
@@ -225,7 +219,7 @@ struct gv_notice_flow {
 
 /* The lanes in which a flow serves its requests. The mesh protocol depends on this order. */
 enum gv_lane {
-    GV_LANE_UNKNOWN = 0, /* its node is of version 0.5.0 or older, and goes by arrival alone */
+    GV_LANE_UNKNOWN = 0, /* one of a later release; nodes then go by arrival alone */
     GV_LANE_STARVED,     /* it has waited far longer than others */
     GV_LANE_TIMELY,      /* it goes by the deadline of its TTFT target */
     GV_LANE_UNTIMED,     /* it has no target, or that was given up */
@@ -234,7 +228,7 @@ enum gv_lane {
 
 /* Is the first request of a node a deferred start? The mesh protocol depends on this order. */
 enum gv_first_deferral {
-    GV_DEFERRAL_UNKNOWN = 0, /* its node is of version 0.7.0 or older, and defers none */
+    GV_DEFERRAL_UNKNOWN = 0, /* its node is of version 0.7.0, and defers none */
     GV_DEFERRAL_NO,
     GV_DEFERRAL_YES,
     GV_DEFERRAL_COUNT

@@ -85,12 +85,6 @@ static inline uint32_t gv_load_reported_surplus(struct gv_load load,
 #define GV_TRUST_FULL 1000u  /* the engine holds what it says */
 #define GV_TRUST_MOST 64000u /* an estimate stays within a factor of 64 of the report */
 
-/* The predictions of cache hits that could be checked: their number, the predicted tokens, and
- * those that engines confirmed. The cluster's sums decrease when a node leaves. */
-struct gv_cache_accuracy {
-    uint64_t count, predicted, reported;
-};
-
 /* What the same requests have added to the tries (bytes of whole blocks) and to the engine's cache
  * (tokens). The ratio converts a capacity in tokens to blocks. */
 struct gv_cache_fill {
@@ -104,7 +98,6 @@ struct gv_load_prompts {
     uint64_t tokens;
     uint64_t prefill_bytes; /* divided by `prefill_us`, the peak prefill speed */
     uint64_t prefill_us;    /* 0: the speed is not measured yet */
-    struct gv_cache_accuracy cache_accuracy;
     struct gv_cache_size cache_size;
     struct gv_cache_fill cache_fill;
     struct gv_service_sums service;
@@ -201,8 +194,7 @@ void gv_load_add_sequences(struct gv_load_table *table, uint32_t worker, int32_t
 /** Set the sums over all other nodes. Mesh thread. */
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
                         uint64_t bytes);
-/** Set the watched bytes and the KV bytes of all other nodes together. Nodes up to version 0.2.0
- * publish neither. */
+/** Set the watched bytes and the KV bytes of all other nodes together. */
 void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint64_t watched_bytes,
                               uint64_t kv_bytes);
 
@@ -228,12 +220,8 @@ uint64_t gv_load_uncomputed_bytes(struct gv_load_table *table, uint32_t worker, 
 /** Record the measurements of a response: they determine the engine's speed. */
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served);
-/** Record that of `predicted` cached tokens (above 0) the engine reported `reported`. Only for
- * predictions that can be checked. */
-void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint64_t predicted,
-                             uint64_t reported);
-/** Get the sums that this node has recorded. All but the counts of predictions are
- * halved after GV_HALF_LIFE_ANSWERS. Only one thread may call this. */
+/** Get the sums that this node has recorded. They are halved after GV_HALF_LIFE_ANSWERS. Only one
+ * thread may call this. */
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker);
 /** Add `more` to `sum` if `sign` is 1, or take it out again if it is -1. */
 void gv_load_prompts_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more, int sign);

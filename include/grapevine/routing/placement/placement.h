@@ -147,8 +147,6 @@ struct gv_reservation {
     bool has_output;    /* the output has begun, so `overtaken_bytes` is final */
     bool panics;        /* panic mode has chosen an unhealthy worker */
     bool is_unrecorded; /* the prompt is recorded only by gv_placement_accepted() */
-    bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
-                           tokens can be checked */
 };
 
 /** The index of the worker that has the request, also if a rank of it was chosen. */

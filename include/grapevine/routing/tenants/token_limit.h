@@ -90,10 +90,9 @@ struct gv_charge {
  * withdraws the previous one. */
 struct gv_token_limiter_report {
     uint64_t id;
-    uint64_t spent; /* in the window, including reservations */
-    uint32_t claim; /* tokens of a refused request that waits for room; 0: none */
-    uint64_t risk;  /* of the answers under way; nodes up to 0.3.0 send none */
-    /* Nodes up to 0.4.0 send none of the rest. */
+    uint64_t spent;  /* in the window, including reservations */
+    uint32_t claim;  /* tokens of a refused request that waits for room; 0: none */
+    uint64_t risk;   /* of the answers under way */
     uint64_t origin; /* identifies the run of the node that has spent it */
     /* A byte for each eighth of `spent`: the Unix second, modulo 256, in which it leaves the
      * window. */

@@ -140,8 +140,7 @@ struct gv_tries_given {
 /**
  * Take blocks back that the engine has not computed: make the operation, apply it, and return it to
  * be published. `*operation` borrows from `chain`. Another prompt that was recorded meanwhile may
- * lose a beginning that it shares with this one; see gv_tries_withdrawals(). false: withdrawals are
- * suspended, or there is no memory.
+ * lose a beginning that it shares with this one; see gv_tries_withdrawals(). false: no memory.
  */
 bool gv_tries_withdraw(struct gv_tries *tries, const char *key, const uint64_t *chain,
                        const struct gv_tries_given *given, uint64_t wall_ms,
@@ -150,10 +149,6 @@ bool gv_tries_withdraw(struct gv_tries *tries, const char *key, const uint64_t *
 /** The number of withdrawals that were applied, of all nodes. When it has changed while a prompt
  * was computed, that prompt may have to be recorded again. It wraps. */
 uint32_t gv_tries_withdrawals(const struct gv_tries *tries);
-
-/** Make gv_tries_withdraw() do nothing, or work again: nodes up to version 0.2.0 do not know
- * withdrawals, and anti-entropy would bring their copies back. */
-void gv_tries_suspend_withdrawals(struct gv_tries *tries, bool is_suspended);
 
 /**
  * Evict everything that a worker holds now, under one key or under all ("*"): make and apply the

@@ -500,7 +500,6 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
                                     &queueing->queued, gv_clock_wall_ms())
                  : exempt;
     queue_status.yields_slots |= may_wait && has_awaited_engine(request) && !queue_status.is_urgent;
-    end = may_wait && queue_status.position == GV_POSITION_EXEMPT ? GV_QUEUE_EXIT_OFF : end;
     enum gv_problem problem = GV_PROBLEM_NONE;
     if (gv_placement_keeps_waiting(&request->proxy->placement, &request->plan, &queue_status) &&
         hold_in_queue(request, &queue_status, NULL, &problem)) {

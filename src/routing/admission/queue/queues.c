@@ -8,8 +8,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#define PARKED_PREFIX "parked::"
-/* Nodes of version 0.3.0 leave these keys out of their views too. */
+#define PARKED_PREFIX   "parked::"
 #define DIVERTED_PREFIX PARKED_PREFIX "diverted::"
 
 /* The interval at which the first request tries again while it waits for a slot or a prefill. These
@@ -21,7 +20,6 @@ struct gv_queues {
     struct gv_map by_key; /* struct gv_fair_queue, owned */
     struct gv_kept_places places;
     _Atomic uint32_t count; /* queues plus kept places; read without the lock, to skip it at 0 */
-    _Atomic bool is_suspended;
     _Atomic bool has_lost_node;
     uint64_t drain_from_ms, drain_until_ms; /* 0: the node does not drain */
 };
@@ -123,16 +121,6 @@ static enum gv_err open_queue(struct gv_queues *queues, const char *key, uint64_
     return GV_OK;
 }
 
-void gv_queues_suspend(struct gv_queues *queues, bool is_suspended)
-{
-    atomic_store_explicit(&queues->is_suspended, is_suspended, memory_order_relaxed);
-}
-
-bool gv_queues_are_suspended(const struct gv_queues *queues)
-{
-    return atomic_load_explicit(&queues->is_suspended, memory_order_relaxed);
-}
-
 void gv_queues_set_lost_node(struct gv_queues *queues, bool has_lost_node)
 {
     atomic_store_explicit(&queues->has_lost_node, has_lost_node, memory_order_relaxed);
@@ -181,9 +169,6 @@ static bool has_diverted(struct gv_queues *queues, const char *key)
 struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *key,
                                         const struct gv_queued *request, uint64_t wall_ms)
 {
-    if (gv_queues_are_suspended(queues)) {
-        return (struct gv_queue_status){.position = GV_POSITION_EXEMPT};
-    }
     struct gv_queue_status status = {.position = GV_POSITION_ALONE,
                                      .is_urgent = request->sender.priority < GV_PRIORITY_DEFAULT,
                                      .is_outranked = request->sender.priority == GV_PRIORITY_BULK,
