@@ -129,7 +129,8 @@ static void an_alias_returns(void)
     open_with("0.3.0", "models.json");
     const struct gv_shared_record *rule =
         gv_gossip_find_shared(a.mesh->gossip, GV_KIND_MODEL_RULE, gv_slice_text("coder"));
-    CU_ASSERT_FATAL(rule != nullptr && rule->model_rule->n_targets == 1);
+    GV_ASSERT(rule != nullptr);
+    CU_ASSERT_EQUAL_FATAL(rule->model_rule->n_targets, 1);
     CU_ASSERT_STRING_EQUAL(rule->model_rule->targets[0]->model, "mock-model");
     CU_ASSERT_EQUAL(rule->model_rule->targets[0]->weight, 1);
     end();
