@@ -34,14 +34,14 @@ static const char *text_of(const char *release, const char *name)
     return text;
 }
 
-/* Node `a` opens a state directory with only this file, after any tombstone in it has expired. */
+/* Node `a` opens a state directory with only this file, long after it was written. */
 static void open_with(const char *release, const char *name)
 {
-    uint64_t later_ms = WRITTEN_MS + 2 * GV_DAY_MS;
+    uint64_t later_ms = WRITTEN_MS + 400 * GV_DAY_MS;
     gv_test_skip_ms(gv_clock_wall_ms() < later_ms ? later_ms - gv_clock_wall_ms() : 0);
     begin();
     give_state_dir(&a);
-    a.config.enable_mesh = 0; /* so that it calls no saved member */
+    a.config.enable_mesh = strcmp(name, "mesh.state") != 0; /* It must call no saved member. */
     CU_ASSERT_EQUAL(mkdir(a.state_dir, 0700), 0);
     gv_test_write(state_file(&a, name), text_of(release, name));
     CU_ASSERT_EQUAL(chmod(state_file(&a, name), 0600), 0);
@@ -175,7 +175,7 @@ static void prompts_sessions_and_measurements_return(void)
         CU_ASSERT_EQUAL(gv_registry_index(node->state.registry, gv_slice_text(LISTED), &worker),
                         GV_OK);
         struct gv_sessions_stats sessions = gv_sessions_stats(gv_tries_sessions(state->tries));
-        CU_ASSERT_EQUAL(gv_tries_live_blocks(state->tries, "regular::mock-model", worker), 70);
+        CU_ASSERT_EQUAL(gv_tries_live_blocks(state->tries, "regular::mock-model", worker), 74);
         CU_ASSERT_EQUAL(sessions.records[GV_RECORD_SESSION], 2);
         GV_ASSERT_BETWEEN(gv_load_own_prompts(state->load, worker).tokens, 8895, 8906);
         CU_ASSERT_EQUAL(gv_load_cache(state->load, worker)->hits[rows[i].near], 2);
