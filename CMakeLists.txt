@@ -52,7 +52,6 @@ pkg_check_modules(CUNIT IMPORTED_TARGET cunit) # for the tests only
 include(CheckLibraryExists)
 include(cmake/llhttp.cmake)
 include(cmake/house.cmake)
-include(cmake/embed.cmake)
 
 add_library(gv_flags INTERFACE)
 target_include_directories(gv_flags INTERFACE ${CMAKE_SOURCE_DIR}/include)
@@ -139,8 +138,6 @@ gv_layer(verdict gv_config PkgConfig::JANSSON)
 gv_layer(admin   gv_verdict gv_proxy gv_mesh gv_config gv_api gv_http gv_routing gv_net gv_crypto gv_base PkgConfig::JANSSON)
 
 gv_protobuf(gossip proto/*.proto src/gossip/legacy/*.proto)
-gv_embed(gv_admin src/admin/dashboard/page/*)
-gv_embed(gv_admin docs/reference/openapi.json)
 include(cmake/components.cmake)
 
 # The default target is what users run. `tests` has the test programs and their tools, and `gate_tests` those

@@ -3,7 +3,8 @@
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  # The depend mode spares a miss the extra run of the preprocessor.
+  # The depend mode spares a miss the extra run of the preprocessor. In its other modes, ccache 4.7 would also miss
+  # a change to a file of #embed.
   set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_DEPEND=1 ${CCACHE})
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_C_COMPILER_LAUNCHER})
   add_compile_options(-fdebug-prefix-map=${CMAKE_SOURCE_DIR}=.)

@@ -6,6 +6,7 @@
 #endif
 #include "grapevine/base/slice.h"
 #include "grapevine/base/assert.h"
+#include <stdckdint.h>
 
 static uint8_t lower(uint8_t byte)
 {
@@ -64,11 +65,9 @@ bool gv_slice_to_u64(struct gv_slice slice, uint64_t *value)
         if (slice.data[i] < '0' || slice.data[i] > '9') {
             return false;
         }
-        uint64_t digit = (uint64_t)(slice.data[i] - '0');
-        if (sum > (UINT64_MAX - digit) / 10) {
+        if (ckd_mul(&sum, sum, 10) || ckd_add(&sum, sum, slice.data[i] - '0')) {
             return false;
         }
-        sum = sum * 10 + digit;
     }
     *value = sum;
     return true;

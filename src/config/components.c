@@ -4,7 +4,7 @@
 #include "grapevine/config/components.h"
 
 static const char text[] = {
-#include "components.txt.inc"
+#embed "components.txt" suffix(, )
     '\0'};
 
 const char *gv_components_text(void)

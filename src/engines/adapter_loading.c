@@ -118,9 +118,9 @@ static void tick_load(struct load *load, uint64_t now_ms)
     }
     if (!is_accepted) {
         uint64_t key = hash_of(load->name, check->url);
-        enum gv_err ignored = gv_map_put(&check->probe->adapters.refusals,
-                                         gv_slice_of(&key, sizeof key), check->probe);
-        (void)ignored; /* the engine is then asked again */
+        /* The engine is then asked again. */
+        (void)gv_map_put(&check->probe->adapters.refusals, gv_slice_of(&key, sizeof key),
+                         check->probe);
     } else if (gv_worker_serves(worker, gv_slice_text(load->name))) {
         /* Event: An engine has loaded a LoRA adapter that requests name, at the node's request. */
         gv_log(GV_LOG_INFO, "worker.adapter_loaded", GV_STR("worker", check->url),

@@ -238,8 +238,8 @@ static void update_models(struct gv_health_check *check, const struct gv_worker 
 {
     const struct gv_engine_info *info = &check->info;
     if (!check->learns_models && check->listing == GV_LISTING_NAMED) {
-        enum gv_err ignored = classify_models(check, worker);
-        (void)ignored; /* the next check tries again */
+        /* The next check tries again. */
+        (void)classify_models(check, worker);
     }
     bool is_same = info->model_count == worker->model_count &&
                    info->alias_count == worker->alias_count &&
@@ -351,9 +351,9 @@ static void update_context(struct gv_health_check *check)
     if (worker == NULL || tokens == worker->context_tokens) {
         return;
     }
-    enum gv_err ignored =
-        gv_registry_set_context(check->probe->shared->registry, gv_slice_text(check->url), tokens);
-    (void)ignored; /* the next check tries again */
+    /* The next check tries again. */
+    (void)gv_registry_set_context(check->probe->shared->registry, gv_slice_text(check->url),
+                                  tokens);
 }
 
 /* An engine states the batch limit of one rank, and the operator that of a whole engine. */

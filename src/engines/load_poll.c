@@ -258,9 +258,8 @@ static void ask(struct gv_health_check *check, const struct gv_worker *worker)
     struct gv_http_call_request request =
         gv_health_check_get(check, worker, get_question(poll)->path, TIMEOUT_MS, on_answer);
     note_in_flight(check);
-    enum gv_err ignored =
-        gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
-    (void)ignored; /* the next round tries again */
+    /* The next round tries again. */
+    (void)gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
 }
 
 /* ---- when to poll ---- */
@@ -381,8 +380,7 @@ void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *wo
     } else if (swaps_models && (worker->model_count > 1 || check->info.model_count > 1)) {
         struct gv_http_call_request request = gv_health_check_get(
             check, worker, poll->engine->residency_path, TIMEOUT_MS, on_residency);
-        enum gv_err ignored =
-            gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
-        (void)ignored; /* the next round tries again */
+        /* The next round tries again. */
+        (void)gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
     }
 }

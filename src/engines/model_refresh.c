@@ -142,9 +142,8 @@ void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker
                     : gv_health_check_get(check, worker, GV_HEALTH_CHECK_MODELS_PATH, TIMEOUT_MS,
                                           on_answer);
     check->models_asked_at_ms = now_ms;
-    enum gv_err ignored =
-        gv_http_call_start(&probe->calls, check->endpoint, &request, &check->models_call);
-    (void)ignored; /* the next request for an unknown model tries again */
+    /* The next request for an unknown model tries again. */
+    (void)gv_http_call_start(&probe->calls, check->endpoint, &request, &check->models_call);
 }
 
 void gv_model_refresh_end(struct gv_probe *probe)

@@ -82,8 +82,8 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
 {
     check->sweep = check->probe->sweep;
     if (check->endpoint != NULL && check->endpoint->is_local != worker->is_local) {
-        enum gv_err ignored = gv_endpoint_get(check->probe->endpoints, worker, &check->endpoint);
-        (void)ignored; /* the next tick tries again */
+        /* The next tick tries again. */
+        (void)gv_endpoint_get(check->probe->endpoints, worker, &check->endpoint);
     }
     gv_health_check_follow_registration(check, worker);
     gv_orders_tick(check, worker);

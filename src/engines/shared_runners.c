@@ -81,9 +81,9 @@ void gv_shared_runners_tick(struct gv_health_check *check, const struct gv_worke
         request.method = "POST";
         request.json = gv_slice_text(body);
         runners->models[runners->count].name = gv_model_hash(gv_slice_text(name));
-        enum gv_err ignored = gv_http_call_start(&check->probe->slow_calls, check->endpoint,
-                                                 &request, &runners->call);
-        (void)ignored; /* the next tick tries again */
+        /* The next tick tries again. */
+        (void)gv_http_call_start(&check->probe->slow_calls, check->endpoint, &request,
+                                 &runners->call);
     }
     free(body);
     json_decref(json);

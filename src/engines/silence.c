@@ -35,9 +35,8 @@ static void ask(struct gv_health_check *check, uint64_t now_ms)
     struct gv_http_call_request request =
         gv_health_check_get(check, worker, GV_HEALTH_CHECK_MODELS_PATH, timeout_ms, on_answer);
     own->asked_at_ms = now_ms;
-    enum gv_err ignored =
-        gv_http_call_start(&probe->silence_calls, check->endpoint, &request, &own->call);
-    (void)ignored; /* it is asked again when the time of this request is over */
+    /* It is asked again when the time of this request is over. */
+    (void)gv_http_call_start(&probe->silence_calls, check->endpoint, &request, &own->call);
 }
 
 /* No other engine was heard either. If one of these answers, the network of this node works. */

@@ -38,9 +38,8 @@ void gv_sleep_watch_ask(struct gv_health_check *check, const struct gv_worker *w
     struct gv_http_call_request request =
         gv_health_check_get(check, worker, path, TIMEOUT_MS, on_answer);
     watch->asked_at_ms = gv_health_check_now_ms(check);
-    enum gv_err ignored =
-        gv_http_call_start(&check->probe->calls, check->endpoint, &request, &watch->call);
-    (void)ignored; /* a later tick or load poll asks again */
+    /* A later tick or load poll asks again. */
+    (void)gv_http_call_start(&check->probe->calls, check->endpoint, &request, &watch->call);
 }
 
 void gv_sleep_watch_tick(struct gv_health_check *check, const struct gv_worker *worker)

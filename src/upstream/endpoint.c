@@ -437,8 +437,8 @@ enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints, const struct gv_work
     } else if (strcmp(known->url, worker->url) != 0) {
         err = reuse_endpoint(endpoints, worker);
     } else if (known->is_local != worker->is_local) {
-        enum gv_err ignored = reuse_endpoint(endpoints, worker);
-        (void)ignored; /* the former address serves until the next call */
+        /* The former address serves until the next call. */
+        (void)reuse_endpoint(endpoints, worker);
     }
     if (err == GV_OK) {
         *endpoint = endpoints->by_index[worker->index];

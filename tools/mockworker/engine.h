@@ -29,7 +29,7 @@ struct engine_limits {
 };
 
 /* When SGLang's HiCache writes a block to its store. */
-enum write_policy {
+enum write_policy : uint32_t {
     WRITE_THROUGH = 0,       /* when it is computed */
     WRITE_THROUGH_SELECTIVE, /* when a second request uses it */
     WRITE_BACK               /* when the device evicts it, which is not simulated */

@@ -484,7 +484,7 @@ int main(int argc, char **argv)
     gv_buf_init(&mock.history_prefix, GV_MEM_BUFFER, 256);
     host_cache_init(&mock.shared_store.blocks);
     mock.shared_store.capacity_tokens = mock.options.shared_store_tokens;
-    mock.shared_store.write_policy = (enum write_policy)mock.options.write_policy;
+    mock.shared_store.write_policy = mock.options.write_policy;
     mock.workers = gv_mem_new(GV_MEM_GENERAL, mock.options.worker_count * sizeof *mock.workers);
     enum gv_err err = mock.workers == NULL ? GV_ENOMEM : open_all(&mock);
     if (err == GV_OK) {

@@ -125,9 +125,9 @@ struct mock_options {
     struct engine_limits engine;  /* with --speed applied */
     uint64_t kv_tokens;           /* KV memory; 0: no limit */
     uint64_t shared_store_tokens; /* 0: the engines share no KV store */
-    uint32_t write_policy;        /* an enum write_policy */
-    uint64_t reported_tokens;     /* capacity of the KV memory in its metadata; 0: the true one */
-    uint32_t output_tokens;       /* if the request has no limit */
+    enum write_policy write_policy;
+    uint64_t reported_tokens; /* capacity of the KV memory in its metadata; 0: the true one */
+    uint32_t output_tokens;   /* if the request has no limit */
     uint32_t output_tokens_max;
     uint32_t max_running;     /* requests at once, per rank */
     uint32_t max_queued;      /* requests that may wait, or MOCK_NO_LIMIT */

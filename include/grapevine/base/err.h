@@ -8,13 +8,8 @@
 #ifndef GV_BASE_ERR_H
 #define GV_BASE_ERR_H
 
-#if defined(__GNUC__)
-#define GV_MUST_USE                   __attribute__((warn_unused_result))
+#define GV_MUST_USE                   [[nodiscard]]
 #define GV_PRINTF(format_at, args_at) __attribute__((format(printf, format_at, args_at)))
-#else
-#define GV_MUST_USE
-#define GV_PRINTF(format_at, args_at)
-#endif
 
 #define GV_ERR_LIST(X)                                                                             \
     X(OK, "ok")                                                                                    \

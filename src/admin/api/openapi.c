@@ -2,7 +2,7 @@
 #include "admin/api/openapi.h"
 
 static const unsigned char document[] = {
-#include "openapi.json.inc"
+#embed "../../../docs/reference/openapi.json"
 };
 
 void gv_openapi_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,

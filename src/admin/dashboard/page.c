@@ -7,46 +7,46 @@
 #include <string.h>
 
 static const unsigned char html[] = {
-#include "dashboard.html.inc"
+#embed "page/dashboard.html"
 };
 static const unsigned char css[] = {
-#include "dashboard.css.inc"
+#embed "page/dashboard.css"
 };
 static const unsigned char activity_js[] = {
-#include "activity.js.inc"
+#embed "page/activity.js"
 };
 static const unsigned char attainment_js[] = {
-#include "attainment.js.inc"
+#embed "page/attainment.js"
 };
 static const unsigned char charts_js[] = {
-#include "charts.js.inc"
+#embed "page/charts.js"
 };
 static const unsigned char dashboard_js[] = {
-#include "dashboard.js.inc"
+#embed "page/dashboard.js"
 };
 static const unsigned char elements_js[] = {
-#include "elements.js.inc"
+#embed "page/elements.js"
 };
 static const unsigned char format_js[] = {
-#include "format.js.inc"
+#embed "page/format.js"
 };
 static const unsigned char overflow_js[] = {
-#include "overflow.js.inc"
+#embed "page/overflow.js"
 };
 static const unsigned char prefill_js[] = {
-#include "prefill.js.inc"
+#embed "page/prefill.js"
 };
 static const unsigned char sessions_js[] = {
-#include "sessions.js.inc"
+#embed "page/sessions.js"
 };
 static const unsigned char tenants_js[] = {
-#include "tenants.js.inc"
+#embed "page/tenants.js"
 };
 static const unsigned char verdict_js[] = {
-#include "verdict.js.inc"
+#embed "page/verdict.js"
 };
 static const unsigned char workers_js[] = {
-#include "workers.js.inc"
+#embed "page/workers.js"
 };
 
 #define SCRIPT "text/javascript; charset=utf-8"

@@ -13,7 +13,7 @@
 #define GV_FRAME_HEADER_BYTES 9u
 
 /* The types of frames that are told apart (RFC 9113, 6). */
-enum gv_frame_type {
+enum gv_frame_type : uint8_t {
     GV_FRAME_DATA = 0,
     GV_FRAME_HEADERS = 1,
     GV_FRAME_RST_STREAM = 3,
@@ -22,7 +22,7 @@ enum gv_frame_type {
 };
 
 struct gv_frame {
-    uint8_t type; /* enum gv_frame_type, or another */
+    enum gv_frame_type type; /* may have a value that the enum does not name */
     bool ends_stream;
     int32_t stream; /* 0: the connection */
     size_t bytes;   /* behind the header */

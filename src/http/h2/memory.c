@@ -2,6 +2,7 @@
 #include "http/h2/memory.h"
 
 #include "grapevine/base/mem.h"
+#include <stdckdint.h>
 
 static void *allocate(size_t bytes, void *owner)
 {
@@ -18,7 +19,8 @@ static void release(void *memory, void *owner)
 static void *allocate_zeroed(size_t count, size_t bytes, void *owner)
 {
     (void)owner;
-    return bytes > 0 && count > SIZE_MAX / bytes ? NULL : gv_mem_new(GV_MEM_BUFFER, count * bytes);
+    size_t total;
+    return ckd_mul(&total, count, bytes) ? NULL : gv_mem_new(GV_MEM_BUFFER, total);
 }
 
 static void *resize(void *memory, size_t bytes, void *owner)

@@ -212,8 +212,8 @@ void gv_stream_tls_send_close_notify(struct gv_stream *stream)
     tls->has_sent_close_notify = true;
     gv_buf_clear(&stream->resource.loop->ciphertext);
     gv_tls_session_send_close_notify(tls->session, &stream->resource.loop->ciphertext);
-    enum gv_err ignored = send_ciphertext(stream); /* the stream closes in any case */
-    (void)ignored;
+    /* The stream closes in any case. */
+    (void)send_ciphertext(stream);
 }
 
 /* ---- the handshake ---- */

@@ -45,7 +45,7 @@ static bool find(struct search *search, enum gv_turn_index index, uint32_t first
     if (record == NULL) {
         return false;
     }
-    search->fate = (enum gv_turn_fate)record->fate;
+    search->fate = record->fate;
     find_latest(search);
     return true;
 }

@@ -315,8 +315,7 @@ static bool free_length(struct gv_turn_table *table, const struct gv_turn_record
 void gv_turn_table_settle(struct gv_turn_table *table, const struct gv_turn_record *record,
                           enum gv_turn_fate fate)
 {
-    table->entries[(const struct gv_turn_entry *)record - table->entries].record.fate =
-        (uint8_t)fate;
+    table->entries[(const struct gv_turn_entry *)record - table->entries].record.fate = fate;
 }
 
 void gv_turn_table_add(struct gv_turn_table *table, struct gv_turn_record record,

@@ -31,7 +31,7 @@ enum gv_turn_flag {
 static_assert(GV_TURN_REJECTIONS << GV_SESSION_REJECTERS_MAX == UINT8_MAX + 1, "they fill a byte");
 
 /* What has come after a turn in its session. Each node sees that for itself. */
-enum gv_turn_fate {
+enum gv_turn_fate : uint8_t {
     GV_FATE_OPEN = 0,
     GV_FATE_CONTINUED, /* the very next turn has continued it */
     GV_FATE_OUTRUN     /* another turn got the same number, and has taken the id */
@@ -59,8 +59,8 @@ struct gv_turn_record {
     uint32_t last_tag, tail_tag, anchor_tag;
     uint32_t bytes; /* of the prompt; 0: not known */
     uint16_t keys;  /* GV_KEY_BIT() of each index that leads to it */
-    uint8_t kind;   /* enum gv_turn_kind */
-    uint8_t fate;   /* enum gv_turn_fate; releases up to 0.7.0 write 0, and ignore it */
+    enum gv_turn_kind kind;
+    enum gv_turn_fate fate; /* releases up to 0.7.0 write 0, and ignore it */
 };
 
 /* What the two numbers of a key are. Files depend on these values. */

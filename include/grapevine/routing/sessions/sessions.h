@@ -44,7 +44,7 @@
 
 /* Each kind is sure of a third of the table, and may use what the others leave. So neither single
  * prompts nor the turns of busy sessions push out a session that pauses. */
-enum gv_turn_kind {
+enum gv_turn_kind : uint8_t {
     /* A former record of a session, at which a retry or a fork may begin. A prompt whose session is
      * not known counts as one too. */
     GV_RECORD_SUPERSEDED = 0,

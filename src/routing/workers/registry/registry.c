@@ -307,8 +307,8 @@ static void refill_reserve(struct gv_registry *registry)
 /* As publish(), after a change to `worker`. Its ranks are copies of it, so they are made anew. */
 static void publish_worker(struct gv_registry *registry, struct gv_worker *worker)
 {
-    enum gv_err ignored = renew_ranks(registry, worker, worker->rank_count);
-    (void)ignored; /* Its health check sees that they are gone, and sets them again. */
+    /* Its health check sees that they are gone, and sets them again. */
+    (void)renew_ranks(registry, worker, worker->rank_count);
     publish(registry);
 }
 
