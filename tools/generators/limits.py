@@ -1,6 +1,6 @@
 """docs/reference/limits.md, from the constants of the sources and from the table of options.
 
-Above a constant that a user can meet stands:
+Above a constant that a user can meet, a #define or a constexpr, stands:
 
     /* Limit of TOPIC, in UNIT: What is limited. Beyond: What happens then. */
 
@@ -9,6 +9,7 @@ is added without a decision whether users need to know it.
 """
 
 import ast
+import functools
 import operator
 import re
 from collections.abc import Callable
@@ -26,7 +27,12 @@ UNITS = {
     "ms": {"h": 3_600_000, "min": 60_000, "s": 1000, "ms": 1},
 }
 DESCRIPTION = re.compile(rf"({'|'.join(TOPICS)})(?:, in (bytes|seconds|ms)( with NUL)?)?: (.+) Beyond: (.+)")
-DEFINE = re.compile(r"^#define (\w+)[ \t]", re.M)
+# The name of a constant, and its value. That of a macro ends with its last line.
+CONSTANT = re.compile(
+    r"^(?:(?P<macro>#define)|(?:static )?constexpr [\w ]+?) (?P<name>\w+)"
+    r"(?(macro)[ \t]| =)(?P<value>(?(macro)(?:.*\\\n)*.*|[^;]*))",
+    re.M,
+)
 OPERATORS: dict[type[ast.operator], Callable[[int, int], int]] = {
     ast.Add: operator.add,
     ast.Sub: operator.sub,
@@ -43,6 +49,11 @@ OPTIONS = """Sizes are bytes and times are seconds, unless the name or the value
 [options.md](options.md) has the ranges, and the names in the configuration file."""
 
 
+@functools.cache
+def constants(file: Source) -> dict[str, re.Match[str]]:
+    return {found["name"]: found for found in CONSTANT.finditer(file.text)}
+
+
 def value_of(tree: Tree, file: Source, name: str) -> int:
     """The value of a constant of `file`, or else of a header. Raises ValueError if it is more than arithmetic."""
 
@@ -56,9 +67,9 @@ def value_of(tree: Tree, file: Source, name: str) -> int:
         raise ValueError(name)
 
     for candidate in [file, *(header for header in sources(tree) if header.name.endswith(".h"))]:
-        if found := re.search(rf"^#define {name}[ \t]((?:.*\\\n)*.*)", candidate.text, re.M):
-            code = re.sub(r"\(size_t\)|U?INT\d+_C|(?<=\d)u\b", "", candidate.code[found.start(1) : found.end(1)])
-            return evaluate(ast.parse(code.strip(), mode="eval").body)
+        if found := constants(candidate).get(name):
+            code = re.sub(r"\(size_t\)|U?INT\d+_C|(?<=\d)u\b", "", candidate.code[slice(*found.span("value"))])
+            return evaluate(ast.parse(f"({code})", mode="eval").body)
     raise ValueError(name)
 
 
@@ -77,9 +88,9 @@ def read_limits(tree: Tree) -> dict[str, list[list[str]]]:
     internal = internal_bounds(tree)
     faults = []
     for file in sources(tree):
-        for define in DEFINE.finditer(file.code):
-            name, place = define[1], file.place(define.start())
-            texts = file.descriptions(define.start(), "Limit of")
+        for name, constant in constants(file).items():
+            place = file.place(constant.start())
+            texts = file.descriptions(constant.start(), "Limit of")
             if found := DESCRIPTION.fullmatch(" ".join(texts)):
                 try:
                     value = shown(value_of(tree, file, name) - bool(found[3]), found[2] or "")
