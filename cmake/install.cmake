@@ -1,5 +1,5 @@
 # What `cmake --install` puts where, below the prefix that it is given. Manual pages, completions and
-# the example of a configuration are made from --help of the programs (packaging/manual/make).
+# the example of a configuration are made from the tables of the programs (packaging/manual/make).
 
 include(GNUInstallDirs)
 install(TARGETS grapevine vinectl)

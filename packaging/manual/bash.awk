@@ -6,14 +6,14 @@ function add_case(pattern, action) {
     cases = cases "    " pattern ")\n        " action "\n        return\n        ;;\n"
 }
 
-$1 == "entry" && lists_commands {
-    split($2, parts, " ")
-    commands = add(commands, parts[1])
-    if (verbs($2) != "") {
-        actions = actions "        " parts[1] ") words=\"" verbs($2) "\" ;;\n"
+$1 == "command" {
+    commands = add(commands, $2)
+    if (verbs($4) != "") {
+        actions = actions "        " $2 ") words=\"" verbs($4) "\" ;;\n"
     }
 }
-$1 == "entry" && !lists_commands && read_flag($2) {
+$1 == "flag" {
+    read_flag($2)
     all_flags[++flag_count] = "--" long
     pattern = "--" long (short == "" ? "" : " | -" short)
     words = choices($3)

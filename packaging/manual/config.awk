@@ -1,4 +1,4 @@
-# config.awk - writes the example of a configuration file from the lines of parse.awk: all options,
+# config.awk - writes the example of a configuration file from the rows of --help=tsv: all options,
 # each commented out with its default. Variable: state_dir, the folder of the systemd unit.
 
 function wrap(text,    words, count, i, line) {
@@ -14,17 +14,6 @@ function wrap(text,    words, count, i, line) {
     print line
 }
 
-# The value behind "[default ...", or what stands for one.
-function value_of(key, kind, text) {
-    if (key in examples) {
-        return examples[key]
-    }
-    if (match(text, /\[default [^];]*/)) {
-        return substr(text, RSTART + 9, RLENGTH - 9)
-    }
-    return kind == "VALUE..." ? "[VALUE]" : kind
-}
-
 BEGIN {
     FS = "\t"
     examples["worker_urls"] = "[http://engine-1:8000, http://engine-2:8000]"
@@ -33,27 +22,23 @@ BEGIN {
     print "# --config-test` checks it. A router needs no more than worker_urls. The other options have the"
     print "# value that stands here, or none where it is in capitals."
 }
-$1 == "heading" {
-    is_option = $2 != "Help topics" && $2 !~ /^Configuration file/
-    if (is_option) {
-        printf "\n# ---- %s ----\n", $2
+$1 == "heading" { heading = $2 }
+$1 == "flag" && $8 != "" {
+    if (heading != "") {
+        printf "\n# ---- %s ----\n", heading
     }
-}
-$1 == "entry" && is_option {
+    heading = ""
+    key = $8
     split($2, parts, " ")
-    key = substr(parts[1], 3)
-    gsub(/-/, "_", key)
-    text = $3
-    sub(/\[default [^];]*; /, "[", text)
-    sub(/ \[default [^]]*\]/, "", text)
+    value = key in examples ? examples[key] : $5 != "" ? $5 : parts[2] == "VALUE..." ? "[VALUE]" : parts[2]
     print ""
-    wrap(text)
+    wrap($3 ($6 == "" ? "" : " [" $6 "]") ($7 == "" ? "" : " (also --" $7 ")"))
     if (key == "state_dir") {
         print key ": " state_dir
     } else if (key == "admin_access") {
         wrap("Of this host's users, only root and grapevine can read operator.key, and so administer the node.")
         print key ": operators"
     } else {
-        print "#" key ": " value_of(key, parts[2], $3)
+        print "#" key ": " value
     }
 }

@@ -19,19 +19,19 @@ function condition(form,    words, others, other, i) {
 }
 
 $1 == "about" { printf "# Made from %s --help; do not edit.\ncomplete -c %s -f\n", $2, $2 }
-$1 == "entry" && lists_commands {
-    split($2, parts, " ")
-    commands = commands " " parts[1]
-    printf "complete -c %s -n 'not __%s_has_command' -a %s -d %s\n", program, program, parts[1], quoted(brief($3))
+$1 == "command" {
+    commands = commands " " $2
+    printf "complete -c %s -n 'not __%s_has_command' -a %s -d %s\n", program, program, $2, quoted(brief($3))
     seen = "__fish_seen_subcommand_from "
-    if (verbs($2) != "") {
-        printf "complete -c %s -n '%s; and not %s' -a '%s'\n", program, seen parts[1], seen verbs($2), verbs($2)
-        printf "complete -c %s -n '%s; and %s' -F\n", program, seen parts[1], seen verbs($2)
-    } else if ($2 ~ /FILE/) {
-        printf "complete -c %s -n '%s' -F\n", program, seen parts[1]
+    if (verbs($4) != "") {
+        printf "complete -c %s -n '%s; and not %s' -a '%s'\n", program, seen $2, seen verbs($4), verbs($4)
+        printf "complete -c %s -n '%s; and %s' -F\n", program, seen $2, seen verbs($4)
+    } else if ($4 ~ /FILE/) {
+        printf "complete -c %s -n '%s' -F\n", program, seen $2
     }
 }
-$1 == "entry" && !lists_commands && read_flag($2) {
+$1 == "flag" {
+    read_flag($2)
     words = choices($3)
     value = kind == "" ? "" : is_file() ? " -r -F" : words == "" ? " -x" : " -x -a '" words "'"
     all_flags[++flag_count] = "--" long

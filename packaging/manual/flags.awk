@@ -1,7 +1,7 @@
-# flags.awk - what the completions of all shells need of a line of parse.awk; loaded before them.
+# flags.awk - what the completions of all shells need of a row of --help=tsv; loaded before them.
 
-# Split the tag of an entry, "-o, --output FORMAT": sets `long`, `short` and `kind` (the last word,
-# "" for a switch). Returns 0 when it is no flag.
+# Split the call of a flag, "-o, --output FORMAT": sets `long`, `short` and `kind` (the last word,
+# "" for a switch).
 function read_flag(tag,    count, parts, i) {
     long = short = kind = ""
     count = split(tag, parts, /[ ,\/]+/)
@@ -14,26 +14,23 @@ function read_flag(tag,    count, parts, i) {
             kind = parts[i]
         }
     }
-    return long != ""
 }
 
-# The verbs in the tag of a command, "workers [add|drain]", separated by spaces; "" without.
-function verbs(tag,    parts) {
-    split(tag, parts, " ")
-    gsub(/\[|\]/, "", parts[2])
-    if (match(tag, / \[[a-z]+ [A-Z]/)) { # a single verb with its argument, "[forget NAME...]"
-        return substr(tag, RSTART + 2, RLENGTH - 4)
+# The verbs in the arguments of a command, "[add|drain]", separated by spaces; "" without.
+function verbs(arguments,    parts) {
+    split(arguments, parts, " ")
+    gsub(/\[|\]/, "", parts[1])
+    if (match(arguments, /\[[a-z]+ [A-Z]/)) { # a single verb with its argument, "[forget NAME...]"
+        return substr(arguments, RSTART + 1, RLENGTH - 3)
     }
-    return parts[2] ~ /^[a-z]+\|/ && gsub(/\|/, " ", parts[2]) ? parts[2] : ""
+    return parts[1] ~ /^[a-z]+\|/ && gsub(/\|/, " ", parts[1]) ? parts[1] : ""
 }
 
 # Is the value of the flag the name of a file or folder?
-function is_file() {
-    return kind == "FILE" || ((kind == "TEXT" || kind ~ /^VALUE/) && long ~ /-(path|keyring|dir)$/)
-}
+function is_file() { return kind == "FILE" || $4 == "FILE" }
 
-# The words that the value can be, separated by spaces: "strict|warn", or as the description says,
-# in "[default info; debug, info]" or as "'pass' or 'refuse'". "" when it can be anything.
+# The words that the value can be, separated by spaces: those of the row, those of the call, as in
+# "strict|warn", or those that the description quotes. "" when it can be anything.
 function choices(text,    words, count) {
     if (kind == "" || is_file()) {
         return ""
@@ -45,8 +42,8 @@ function choices(text,    words, count) {
         gsub(/\|/, " ", kind)
         return kind
     }
-    if (match(text, /; [a-z_]+(, [a-z_]+)+\]/)) {
-        words = substr(text, RSTART + 2, RLENGTH - 3)
+    if ($4 != "") {
+        words = $4
         gsub(/,/, "", words)
         return words
     }
@@ -68,16 +65,15 @@ function brief(text) {
 
 BEGIN { FS = "\t" }
 $1 == "about" { program = $2 }
-$1 == "heading" { lists_commands = $2 == "Commands"; lists_forms = $2 == "Flags by command" }
 
 # A form is a command, or a command and a verb. `forms` has them in order, `flags_of` the flags of
 # each, and `is_special` the flags that only some take.
-$1 == "entry" && lists_forms {
+$1 == "form" {
     forms[++form_count] = $2
-    flags_of[$2] = $3 ~ /^--/ ? $3 : ""
+    flags_of[$2] = $3
+    sub(/ $/, "", flags_of[$2])
     count = split(flags_of[$2], parts, " ")
     for (i = 1; i <= count; i++) {
         is_special[parts[i]] = 1
     }
-    next
 }

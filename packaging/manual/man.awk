@@ -1,5 +1,5 @@
-# man.awk - writes a manual page from the lines of parse.awk.
-# Variables: section, version; more: a file with the sections that --help does not have; also: the
+# man.awk - writes a manual page from the rows of --help=tsv.
+# Variables: section, version; more: a file with the sections that the rows lack; also: the
 # page to see, too.
 
 function plain(text) { # nothing in it is an instruction for troff
@@ -14,6 +14,7 @@ function plain(text) { # nothing in it is an instruction for troff
 }
 
 function add(text) { body = body text "\n" }
+function add_entry(term, text) { add(".TP\n.B " plain(term) "\n" plain(text)) }
 
 BEGIN { FS = "\t" }
 $1 == "about" {
@@ -26,7 +27,13 @@ $1 == "usage" { printf ".SH SYNOPSIS\n.B %s\n", plain($2) }
 $1 == "text" && !headed && !described++ { add(".SH DESCRIPTION") }
 $1 == "text" { add(plain($2)) }
 $1 == "heading" { headed = 1; add(".SH " toupper(plain($2))) }
-$1 == "entry" { add(".TP\n.B " plain($2) "\n" plain($3)) }
+$1 == "entry" { add_entry($2, $3) }
+$1 == "command" { add_entry($2 ($4 == "" ? "" : " " $4), $3) }
+$1 == "form" { sub(/ $/, "", $3); add_entry($2, $3 == "" ? "only global flags" : $3) }
+$1 == "flag" {
+    values = ($5 == "" ? "" : "default " $5) ($5 != "" && $6 != "" ? "; " : "") $6
+    add_entry($2, $3 (values == "" ? "" : " [" values "]") ($7 == "" ? "" : " (also --" $7 ")"))
+}
 $1 == "example" { examples = examples plain($2) "\n" }
 END {
     printf "%s", body

@@ -16,14 +16,14 @@ function print_form(form,    count, parts, i, own) {
 }
 
 $1 == "about" { printf "#compdef %s\n# Made from %s --help; do not edit.\n", $2, $2 }
-$1 == "entry" && lists_commands {
-    split($2, parts, " ")
-    commands = commands "    '" parts[1] ":" quoted($3) "'\n"
-    if (verbs($2) != "") {
-        cases = cases parts[1] ") compadd " verbs($2) ";; "
+$1 == "command" {
+    commands = commands "    '" $2 ":" quoted($3) "'\n"
+    if (verbs($4) != "") {
+        cases = cases $2 ") compadd " verbs($4) ";; "
     }
 }
-$1 == "entry" && !lists_commands && read_flag($2) {
+$1 == "flag" {
+    read_flag($2)
     sub(/\.+$/, "", kind)
     words = choices($3)
     value = kind == "" ? "" : ":" kind ":"

@@ -1,7 +1,8 @@
 /*
  * help.c - prints -h, --help, --help TOPIC and docs/reference/options.md from the option table.
  *
- * packaging/manual/parse.awk reads the layout of --help.
+ * `--help=tsv` prints the same as rows, from which packaging/manual/make writes the manual page,
+ * the completions and the example of a configuration file. That script describes the rows.
  */
 #include "config/config_internal.h"
 #include "grapevine/routing/policy/policy.h"
@@ -67,12 +68,13 @@ static const struct {
 
 #define GENERAL_FLAG_COUNT (sizeof general_flags / sizeof general_flags[0])
 
-static const char intro[] =
-    "grapevine: routes LLM requests to the engine that has their prefix cached.\n"
-    "\n"
-    "Usage: grapevine [FLAG...]\n"
-    "  A flag overrides the environment (GRAPEVINE_PORT), which overrides the\n"
-    "  configuration file (port: 30000).\n";
+#define SUMMARY "routes LLM requests to the engine that has their prefix cached."
+#define USAGE   "grapevine [FLAG...]"
+#define PRECEDENCE                                                                                 \
+    "  A flag overrides the environment (GRAPEVINE_PORT), which overrides the\n"                   \
+    "  configuration file (port: 30000).\n"
+
+static const char intro[] = "grapevine: " SUMMARY "\n\nUsage: " USAGE "\n" PRECEDENCE;
 
 static const char syntax[] =
     "  --flag VALUE and --flag=VALUE are the same; a switch is --flag, --no-flag or\n"
@@ -81,8 +83,6 @@ static const char syntax[] =
     "  --help TOPIC prints one of the topics below, and -h only the essentials.\n";
 
 static const char examples[] =
-    "\n"
-    "Examples\n"
     "  One node in front of two engines:\n"
     "      grapevine --worker-urls http://10.0.0.1:8000 http://10.0.0.2:8000\n"
     "  A cluster; run this on each node, after one 'vinectl keys generate mesh.keys':\n"
@@ -253,18 +253,74 @@ enum gv_err gv_config_print_brief_help(struct gv_buf *out)
 {
     static const char more[] =
         "\nMore: grapevine --help TOPIC, grapevine --help OPTION, or --help for everything.\n";
-    enum gv_err err = gv_buf_append_format(out, "%s%s", intro, examples);
+    enum gv_err err = gv_buf_append_format(out, "%s\nExamples\n%s", intro, examples);
     err = err == GV_OK ? print_overview(out) : err;
     return err == GV_OK ? gv_buf_append_text(out, more) : err;
 }
 
 enum gv_err gv_config_print_help(struct gv_buf *out)
 {
-    enum gv_err err = gv_buf_append_format(out, "%s%s%s%s", intro, syntax, examples, more_examples);
+    enum gv_err err =
+        gv_buf_append_format(out, "%s%s\nExamples\n%s%s", intro, syntax, examples, more_examples);
     err = err == GV_OK ? print_overview(out) : err;
     for (int topic = 0; topic < TOPIC_COUNT && err == GV_OK; topic++) {
         err = gv_buf_append_text(out, "\n");
         err = err == GV_OK ? print_topic(out, topic) : err;
+    }
+    return err;
+}
+
+/* ---- --help=tsv ---- */
+
+/* A row for each line of `text`, without the two spaces that indent it. */
+static enum gv_err print_tsv_lines(struct gv_buf *out, const char *kind, const char *text)
+{
+    enum gv_err err = GV_OK;
+    for (const char *end; err == GV_OK && (end = strchr(text, '\n')) != NULL; text = end + 1) {
+        err = gv_buf_append_format(out, "%s\t%.*s\n", kind, (int)(end - text - 2), text + 2);
+    }
+    return err;
+}
+
+static enum gv_err print_tsv_option(struct gv_buf *out, const struct gv_option *option)
+{
+    char allowed[384];
+    char key[GV_OPTION_NAME_BYTES];
+    limits(option, allowed, sizeof allowed);
+    gv_option_key(option, key);
+    const char *offered = "";
+    if (option->has_paths || option->type == GV_OPTION_KEY_FILE) {
+        offered = "FILE";
+    } else if (option->is_policy || option->type == GV_OPTION_LEVEL) {
+        offered = allowed;
+    }
+    return gv_buf_append_format(out, "flag\t--%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", option->name,
+                                value_word(option), option->help, offered, option->default_text,
+                                allowed, option->aliases != NULL ? option->aliases : "", key);
+}
+
+static enum gv_err print_tsv(struct gv_buf *out)
+{
+    size_t count;
+    const struct gv_option *table = gv_option_table(&count);
+    enum gv_err err = gv_buf_append_text(out, "about\tgrapevine\t" SUMMARY "\nusage\t" USAGE "\n");
+    err = err == GV_OK ? print_tsv_lines(out, "text", PRECEDENCE) : err;
+    err = err == GV_OK ? print_tsv_lines(out, "text", syntax) : err;
+    err = err == GV_OK ? print_tsv_lines(out, "example", examples) : err;
+    err = err == GV_OK ? print_tsv_lines(out, "example", more_examples) : err;
+    err = err == GV_OK ? gv_buf_append_text(out, "heading\tHelp topics\n") : err;
+    for (int topic = 0; topic < TOPIC_COUNT && err == GV_OK; topic++) {
+        err = gv_buf_append_format(out, "entry\t%s\t%s\n", topics[topic].name, topics[topic].title);
+    }
+    for (int topic = 0; topic < TOPIC_COUNT && err == GV_OK; topic++) {
+        err = gv_buf_append_format(out, "heading\t%s\n", topics[topic].title);
+        for (size_t i = 0; i < count && err == GV_OK; i++) {
+            err = (int)table[i].group == topic ? print_tsv_option(out, &table[i]) : GV_OK;
+        }
+    }
+    for (size_t i = 0; i < GENERAL_FLAG_COUNT && err == GV_OK; i++) { /* GENERAL is the last */
+        err = gv_buf_append_format(out, "flag\t%s\t%s\n", general_flags[i].call,
+                                   general_flags[i].help);
     }
     return err;
 }
@@ -346,7 +402,8 @@ static enum gv_err print_named(struct gv_buf *out, const char *given)
 
 bool gv_config_print_topic(struct gv_loading *loading, const char *name)
 {
-    enum gv_err err = print_named(loading->out, name);
+    enum gv_err err =
+        strcmp(name, "tsv") == 0 ? print_tsv(loading->out) : print_named(loading->out, name);
     if (err != GV_ENOTFOUND) {
         return err == GV_OK;
     }

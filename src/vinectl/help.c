@@ -115,7 +115,7 @@ static const struct entry flags[] = {
     {FLAGS, NULL, "--version-verbose", "the version, and the libraries of this build"},
 };
 
-/* What holds for all commands. No `call` may contain a flag, or the completions would offer it. */
+/* What holds for all commands. */
 static const struct entry notes[] = {
     {CONNECTION, NULL, "Finding nodes",
      "vinectl asks the endpoint for the members, at up to 16 addresses of a name. It then queries "
@@ -153,12 +153,12 @@ static const struct entry notes[] = {
 #define FLAG_COUNT (sizeof flags / sizeof flags[0])
 #define NOTE_COUNT (sizeof notes / sizeof notes[0])
 
-static const char intro[] =
-    "vinectl - inspect and manage a Grapevine cluster through any of its nodes\n"
-    "\n"
-    "Usage: vinectl [flags] COMMAND [arguments]\n"
-    "\n"
-    "Examples:\n"
+#define SUMMARY "inspect and manage a Grapevine cluster through any of its nodes"
+#define USAGE   "vinectl [flags] COMMAND [arguments]"
+
+static const char intro[] = "vinectl - " SUMMARY "\n\nUsage: " USAGE "\n\nExamples:\n";
+
+static const char examples[] =
     "  vinectl demo                                    # try a cluster without GPUs\n"
     "  vinectl status                                  # the node on this machine\n"
     "  vinectl --endpoint routers.example:30000 top    # a cluster, by any node\n";
@@ -220,7 +220,6 @@ static void print_wrapped(FILE *out, size_t indent, const char *text)
     } while (*text != '\0');
 }
 
-/* packaging/manual/parse.awk reads this layout. */
 static void print_entry(FILE *out, const char *call, const char *what)
 {
     if (strlen(call) + 4 > ENTRY_INDENT) {
@@ -249,7 +248,7 @@ static void print_details(FILE *out, const char *details)
     free(copy);
 }
 
-/* The flags of each form of `command`, or of all commands with NULL. The completions read them. */
+/* The flags of each form of `command`, or of all commands with NULL. */
 static void print_forms(FILE *out, const char *command)
 {
     size_t count;
@@ -290,7 +289,7 @@ void help_brief(FILE *out)
 {
     size_t count;
     const struct command *commands = command_table(&count);
-    fprintf(out, "%s\nCommands:\n", intro);
+    fprintf(out, "%s%s\nCommands:\n", intro, examples);
     for (size_t i = 0; i < count; i++) {
         fprintf(out, "  %-*s", BRIEF_INDENT - 2, commands[i].name);
         print_wrapped(out, BRIEF_INDENT, commands[i].what);
@@ -309,7 +308,7 @@ void help_all(FILE *out)
 {
     size_t count;
     const struct command *commands = command_table(&count);
-    fprintf(out, "%s%s\nCommands:\n", intro, more_examples);
+    fprintf(out, "%s%s%s\nCommands:\n", intro, examples, more_examples);
     for (size_t i = 0; i < count; i++) {
         char call[HELP_WIDTH];
         snprintf(call, sizeof call, "%s %s", commands[i].name, commands[i].arguments);
@@ -349,6 +348,48 @@ static void print_topic(FILE *out, enum topic topic)
     }
 }
 
+/* A row for each line of `text`, without its first `indent` bytes. */
+static void print_tsv_lines(FILE *out, const char *kind, const char *text, int indent)
+{
+    for (const char *end; (end = strchr(text, '\n')) != NULL; text = end + 1) {
+        fprintf(out, "%s\t%.*s\n", kind, (int)(end - text) - indent, text + indent);
+    }
+}
+
+/* The rows of --help=tsv, which packaging/manual/make describes. */
+static void print_tsv(FILE *out)
+{
+    size_t command_count, form_count;
+    const struct command *commands = command_table(&command_count);
+    const struct command_form *forms = command_forms(&form_count);
+    fputs("about\tvinectl\t" SUMMARY "\nusage\t" USAGE "\n", out);
+    print_tsv_lines(out, "example", examples, 2);
+    print_tsv_lines(out, "example", more_examples, 2);
+    fputs("heading\tCommands\n", out);
+    for (size_t i = 0; i < command_count; i++) {
+        fprintf(out, "command\t%s\t%s\t%s\n", commands[i].name, commands[i].what,
+                commands[i].arguments);
+    }
+    fputs("heading\tFlags\n", out);
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        fprintf(out, "flag\t%s\t%s\n", flags[i].call, flags[i].what);
+    }
+    fputs("heading\tFlags by command\n", out);
+    for (size_t i = 0; i < form_count; i++) {
+        fprintf(out, "form\t%s\t%s\n", forms[i].call, forms[i].flags);
+    }
+    fputs("heading\tNotes\n", out);
+    for (size_t i = 0; i < NOTE_COUNT; i++) {
+        fprintf(out, "entry\t%s\t%s\n", notes[i].call, notes[i].what);
+    }
+    fputs("heading\tHelp topics\n", out);
+    for (size_t i = 0; i < TOPIC_COUNT; i++) {
+        fprintf(out, "entry\t%s\t%s\n", topics[i].name, topics[i].title);
+    }
+    fputs("heading\tExit status\n", out);
+    print_tsv_lines(out, "text", exit_codes, 0);
+}
+
 /* The flag of that name, with or without its dashes, in any letter case; or NULL. */
 static const struct entry *find_flag(const char *name)
 {
@@ -378,6 +419,10 @@ static void report_unknown_topic(const char *name)
 
 bool help_topic(FILE *out, const char *name)
 {
+    if (strcmp(name, "tsv") == 0) {
+        print_tsv(out);
+        return true;
+    }
     size_t count;
     const struct command *commands = command_table(&count);
     for (size_t i = 0; i < count; i++) {
