@@ -45,13 +45,8 @@ groups:
           description: "`vinectl workers` shows each worker's state and the reason. If the model was retired, the alert ends after --model-memory-secs."
 
       - alert: GrapevineHighErrorRate
-        # Nodes up to version 0.3.0 have only the status.
         expr: |
-          sum by (namespace, job) (
-            rate(gv_http_faults_total{fault="service"}[5m])
-            or on (namespace, job, instance) rate(gv_http_requests_total{endpoint!="local", status=~"5.."}[5m])
-            unless on (namespace, job, instance) gv_http_faults_total
-          )
+          sum by (namespace, job) (rate(gv_http_faults_total{fault="service"}[5m]))
           / sum by (namespace, job) (rate(gv_http_requests_total{endpoint!="local"}[5m])) > 0.05
         for: 5m
         labels: {severity: critical}

@@ -1,4 +1,4 @@
-# For `promtool test rules`: alerts over times that are too long to wait for, and beside older nodes.
+# For `promtool test rules`: alerts over times that are too long to wait for.
 rule_files: [../../packaging/monitoring/alerts.yaml]
 tests:
   - name: a model idles at zero engines, is asked for, starts in eight minutes, and idles again
@@ -24,19 +24,17 @@ tests:
         eval_time: 33m
         exp_samples: [{labels: '{alertname="GrapevineModelUnavailable", model="m"}', value: 1}]
 
-  - name: without scaling from zero, and at a node without that gauge, a missing worker is critical
+  - name: without scaling from zero, a missing worker is critical
     interval: 1m
     input_series:
       - {series: 'gv_worker_wait_limit_seconds{job="scaled", instance="a"}', values: 600x9}
       - {series: 'gv_worker_wait_limit_seconds{job="fixed", instance="b"}', values: 0x9}
       - {series: 'gv_workers{job="fixed", instance="b", pool="regular", state="ready"}', values: 1 0x8}
       - {series: 'gv_model_workers_ready{job="fixed", instance="b", pool="regular", model="m"}', values: 1 0x8}
-      - {series: 'gv_workers{job="old", instance="c", pool="regular", state="ready"}', values: 1 0x8}
-      - {series: 'gv_model_workers_ready{job="old", instance="c", pool="regular", model="m"}', values: 1 0x8}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertstate="firing", severity="critical"})
         eval_time: 4m
-        exp_samples: [{labels: '{job="fixed"}', value: 2}, {labels: '{job="old"}', value: 2}]
+        exp_samples: [{labels: '{job="fixed"}', value: 2}]
 
   - name: a model with regular workers and pairs is unavailable only without both
     interval: 1m
@@ -55,21 +53,20 @@ tests:
         eval_time: 4m
         exp_samples: [{labels: '{model="down"}', value: 2}]
 
-  - name: an engine's 401 is critical and a client's is not; a 5xx counts once, also at an older node
+  - name: an engine's 401 is critical and a client's is not; a 5xx counts once
     interval: 1m
     input_series:
       - {series: 'gv_http_requests_total{job="engine", instance="a", endpoint="chat", status="401"}', values: 0+70x12}
       - {series: 'gv_http_faults_total{job="engine", instance="a", fault="service", cause="engine_key"}', values: 0+70x12}
       - {series: 'gv_http_requests_total{job="client", instance="b", endpoint="chat", status="401"}', values: 0+70x12}
       - {series: 'gv_http_faults_total{job="client", instance="b", fault="client", cause="invalid_api_key"}', values: 0+70x12}
-      - {series: 'gv_http_requests_total{job="old", instance="c", endpoint="chat", status="502"}', values: 0+70x12}
       - {series: 'gv_http_requests_total{job="few", instance="d", endpoint="chat", status="200"}', values: 0+96x12}
       - {series: 'gv_http_requests_total{job="few", instance="d", endpoint="chat", status="500"}', values: 0+4x12}
       - {series: 'gv_http_faults_total{job="few", instance="d", fault="service", cause="failed"}', values: 0+4x12}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertstate="firing"})
         eval_time: 12m
-        exp_samples: [{labels: '{job="engine"}', value: 1}, {labels: '{job="old"}', value: 1}]
+        exp_samples: [{labels: '{job="engine"}', value: 1}]
 
   - name: a timestamp wastes prefill, and an occasional compaction does not
     interval: 1m
