@@ -18,74 +18,48 @@ once() {
     cp "$root/tests/engines/packages/$1.txt" "$cache/installed-$1.txt"
 }
 
-# install_packages NAME VENV
-install_packages() {
-    slowly "fetching the packages of $1" "$cache/vllm/bin/uv" pip install --quiet --python "$2/bin/python" \
-        --requirements "$root/tests/engines/packages/$1.txt" --overrides "$root/tests/engines/packages/$1-overrides.txt"
-}
+# make_venv VERSION VENV [--seed]: an empty environment, or with --seed one that has pip.
+make_venv() { slowly "making $2" python3 "$root/tools/launcher/environments.py" "$cache" create "$@"; }
 
-# make_venv VERSION ARGUMENT...: `python -m venv`, with a Python from conda-forge if the PATH has none of that version.
-make_venv() {
-    local python=python$1 prefix=$cache/python-$1
-    if ! "$python" -c 'import ensurepip' 2>/dev/null; then
-        python=$prefix/bin/python
-        if [ ! -e "$prefix/.complete" ]; then
-            rm -rf "$prefix"
-            slowly "fetching Python $1" "$root/packaging/setup/conda-create" "$prefix" "python=$1"
-            touch "$prefix/.complete"
-        fi
-    fi
-    "$python" -m venv "${@:2}"
+# install_packages NAME VENV [UV_FLAG...]: those of packages/NAME.txt.
+install_packages() {
+    local list=$root/tests/engines/packages/$1 overrides=()
+    [ ! -e "$list-overrides.txt" ] || overrides=(--overrides "$list-overrides.txt")
+    slowly "fetching the packages of $1" python3 "$root/tools/launcher/environments.py" "$cache" install "${@:2}" \
+        --requirements "$list.txt" "${overrides[@]}"
 }
 
 project_python=$(<"$root/.python-version")
 sglang_python=3.13 # It has no build for a later one.
 
 install_vllm() {
-    make_venv "$project_python" "$cache/vllm"
-    slowly "fetching uv" "$cache/vllm/bin/pip" install --quiet --disable-pip-version-check uv
-    install_packages vllm "$cache/vllm"
+    make_venv "$project_python" "$cache/$1" --seed # its /server_info calls pip
+    install_packages "$1" "$cache/$1"
 }
 
 # Its own libraries are for CUDA, and make way for those of the CPU build.
 install_newest_vllm() {
-    make_venv "$project_python" "$cache/$1" # its /server_info calls pip
-    install_packages "$1" "$cache/$1"
+    install_vllm "$1"
     local package=("$cache/$1"/lib/*/site-packages/vllm)
     find "${package[0]}" -name '*.so' -delete
     cp "$cache"/vllm/lib/*/site-packages/vllm/*.so "${package[0]}"
 }
 
 # A library for vLLM's Python, in a folder that only the engines that need it get on their path.
-install_beside_vllm() {
-    slowly "fetching the packages of $1" "$cache/vllm/bin/uv" pip install --quiet --python "$cache/vllm/bin/python" --target "$cache/$1" \
-        --no-deps --requirements "$root/tests/engines/packages/$1.txt"
-}
+install_beside_vllm() { install_packages "$1" "$cache/vllm" --target "$cache/$1" --no-deps; }
 
 install_sglang() {
-    make_venv "$sglang_python" --without-pip "$cache/sglang/venv"
+    make_venv "$sglang_python" "$cache/sglang/venv"
     install_packages sglang "$cache/sglang/venv"
 }
 
 install_dynamo() {
-    make_venv "$project_python" --without-pip "$cache/dynamo"
-    slowly "fetching the packages of $1" "$cache/vllm/bin/uv" pip install --quiet --python "$cache/dynamo/bin/python" \
-        --only-binary :all: --no-deps --requirements "$root/tests/engines/packages/dynamo.txt"
+    make_venv "$project_python" "$cache/dynamo"
+    install_packages dynamo "$cache/dynamo" --only-binary :all: --no-deps
 }
 
 # Each has a folder of its own: beside llama.cpp, Ollama loads the wrong libggml and crashes.
 install_from_conda() {
-    slowly "fetching the packages of $1" micromamba create --quiet --yes \
-        --prefix "$cache/$1" --channel conda-forge --file "$root/tests/engines/packages/$1.txt"
-}
-
-# One compiler at a time: it would start one per file, and take the memory of a whole machine.
-compile_llama() {
-    echo "no micromamba: compiling llama.cpp into $cache, which takes about 40 minutes; Ollama is left out" >&2
-    rm -rf "$cache/llama"
-    make_venv "$project_python" "$cache/llama"
-    CMAKE_BUILD_PARALLEL_LEVEL=${CMAKE_BUILD_PARALLEL_LEVEL:-1} slowly "compiling llama.cpp" \
-        "$cache/llama/bin/pip" install --quiet llama-cpp-bin==11434.0.0
-    # Its first import completes the libraries' names. The package's own command takes only a few of the server's flags.
-    ln -sf "$("$cache/llama/bin/python" -c 'import llama_cpp_bin.core as core; print(core.get_binary_path())')" "$cache/llama-server"
+    slowly "fetching the packages of $1" "$root/packaging/setup/conda-create" "$cache/$1" \
+        "$(<"$root/tests/engines/packages/$1.txt")"
 }

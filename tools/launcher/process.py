@@ -165,8 +165,6 @@ class Processes:
         program.start()
         return program
 
-    def sessions_cpu_s(self) -> float:
-        return sum(program.session_cpu_s() for program in self.started)
 
     def __enter__(self) -> Processes:
         self.folder.mkdir(parents=True, exist_ok=True)

@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from launcher import progress
+from launcher import environments, progress
 from launcher.process import wait_for
 from lib import load_tool_setup, routers
 from lib.load.fleets import dynamo
@@ -42,7 +42,8 @@ class Setup(unittest.TestCase):
         conda.write_text("#!/bin/sh\nexit 1")
         for program in (uv, conda):
             program.chmod(0o755)
-        self.enterContext(mock.patch.multiple(load_tool_setup, HOME=home, CONDA_CREATE=conda))
+        self.enterContext(mock.patch.object(load_tool_setup, "HOME", home))
+        self.enterContext(mock.patch.object(environments, "CONDA_CREATE", conda))
         self.enterContext(contextlib.redirect_stderr(io.StringIO()))
         with self.assertRaisesRegex(BenchmarkError, r"needs Python 3\.13\. Put one on the PATH"):
             load_tool_setup.install(load_tool_setup.INFERENCE_PERF)
@@ -71,14 +72,13 @@ class Setup(unittest.TestCase):
 
     def test_a_python_without_venv_needs_no_system_package(self) -> None:
         home = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.enterContext(mock.patch.object(load_tool_setup, "HOME", home))
-        run = self.enterContext(mock.patch("subprocess.run"))
+        run = self.enterContext(mock.patch("subprocess.run", return_value=mock.Mock(returncode=0)))
         with mock.patch("importlib.util.find_spec", lambda name: name == "pip"):
-            load_tool_setup.install_uv()
-        self.assertEqual(run.call_args.args[0][-3:-1], ["--target", home / "uv"])
+            environments.install_uv(home)
+        self.assertEqual(run.call_args.args[0][-3:-1], ["--target", str(home / "uv")])
         with (
             mock.patch("shutil.which", side_effect=["/own/uv", None]),
             mock.patch("importlib.util.find_spec", lambda _: None),
         ):
-            self.assertEqual(load_tool_setup.install_uv(), Path("/own/uv"))
-            self.assertRaisesRegex(BenchmarkError, "Put uv on the PATH", load_tool_setup.install_uv)
+            self.assertEqual(environments.install_uv(home), Path("/own/uv"))
+            self.assertRaisesRegex(environments.InstallError, "Put uv on the PATH", environments.install_uv, home)

@@ -381,17 +381,11 @@ def sglang_events(ranks: int = 1) -> list[str]:
     return ["--kv-events-config", json.dumps({"publisher": "zmq"} | ports)]
 
 
-def llama_server(setup: Setup) -> Path:
-    """The ready-made one, or else the compiled one."""
-    ready_made = setup.cache / "llama.cpp/bin/llama-server"
-    return ready_made if ready_made.exists() else setup.cache / "llama-server"
-
-
 def llama(setup: Setup, name: str, *options: str, model: Path | None = None) -> Engine:
     """A llama.cpp with 4 slots."""
     port = free_port()
     command = [
-        *("nice", str(llama_server(setup)), "--model", str(model or setup.models / "tiny.gguf")),
+        *("nice", str(setup.cache / "llama.cpp/bin/llama-server"), "--model", str(model or setup.models / "tiny.gguf")),
         *("--host", "127.0.0.1", "--port", str(port), "--alias", MODEL, "--threads", "1"),
         *("--parallel", "4", "--ctx-size", "16384", "--metrics", "--jinja", *options),
     ]
@@ -434,8 +428,6 @@ class Ollama(Engine):
 
 def ollama(setup: Setup, name: str, environment: Environment | None = None) -> Engine:
     """An Ollama with 4 slots, which lists its model as `tiny:latest`. It has variables instead of options."""
-    if not (setup.cache / "ollama/bin/ollama").exists():
-        raise NotInstalledError("Ollama is installed only where micromamba is")
     port = free_port()
     home = setup.logs / name
     home.mkdir(exist_ok=True)
@@ -453,11 +445,11 @@ def ollama(setup: Setup, name: str, environment: Environment | None = None) -> E
 
 def version(setup: Setup, kind: str) -> str:
     """The name and version of an installed engine. conda-forge's llama.cpp does not know its own: so ask packages."""
-    name, *packages = {
+    name, package = {
         "vllm": ("vLLM ", f"{VLLM_FOLDER}/lib/*/site-packages/vllm*.dist-info"),
         "sglang": ("SGLang ", "sglang/venv/lib/*/site-packages/sglang-*.dist-info"),
-        "llama": ("llama.cpp b", "llama.cpp/conda-meta/llama.cpp-*", "llama/lib/*/site-packages/llama_cpp_bin-*-info"),
+        "llama": ("llama.cpp b", "llama.cpp/conda-meta/llama.cpp-*"),
         "ollama": ("Ollama ", "ollama/conda-meta/ollama-*"),
     }[kind]
-    found = [path.name.removesuffix(".dist-info") for package in packages for path in setup.cache.glob(package)]
+    found = [path.name.removesuffix(".dist-info") for path in setup.cache.glob(package)]
     return name + (found[0].split("-")[1] if found else "?")

@@ -1,21 +1,18 @@
 """Installs load tools and rivals from PyPI, each into a virtual environment of its own, and downloads tokenizers."""
 
-import importlib.util
 import json
-import os
-import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from launcher import environments
 from launcher.progress import progress
 
-from .run import BenchmarkError, output_of
+from .run import BenchmarkError
 
 HOME = Path.home() / ".cache/grapevine/load-tools"
-UV = "uv==0.14.1"
-CONDA_CREATE = Path(__file__).resolve().parents[3] / "packaging/setup/conda-create"
 # Every tool and rival has wheels for this version. Most have none for the newest, which may be running this script.
 PYTHON = "3.13"
 TOKENIZER_TOKENS_MAX = 2**30
@@ -50,48 +47,14 @@ SGLANG = Package(
 )
 
 
-def install_uv() -> Path:
-    """Debian's Python comes without venv and pip, and adding either takes root. So any one of three ways will do."""
-    uv = HOME / "uv/bin/uv"
-    if uv.exists():
-        return uv
-    if importlib.util.find_spec("ensurepip"):
-        subprocess.run([sys.executable, "-m", "venv", HOME / "uv"], check=True)
-        subprocess.run([HOME / "uv/bin/pip", "install", "--quiet", UV], check=True)
-    elif importlib.util.find_spec("pip"):
-        pip = (sys.executable, "-m", "pip", "install", "--quiet", "--upgrade")
-        subprocess.run([*pip, "--target", HOME / "uv", UV], check=True)
-    elif own := shutil.which("uv"):
-        return Path(own)
-    else:
-        raise BenchmarkError(f"{sys.executable} has neither venv nor pip. Put uv on the PATH, which needs no root.")
-    return uv
-
-
-def _uv(*arguments: object) -> None:
-    uv = install_uv()
-    # uv downloads a Python if it finds none that fits, and it does not see the versions that pyenv has not selected.
-    folders = [os.environ["PATH"], *map(str, sorted(Path.home().glob(".pyenv/versions/3.*/bin")))]
-    output_of("env", f"PATH={os.pathsep.join(folders)}", uv, "--quiet", "--system-certs", *arguments)
-
-
-def _create_environment(home: Path) -> None:
-    """Hosts near GPUs often reach only package mirrors, from which uv cannot download a Python."""
-    create = ("venv", "--clear", "--no-project", home, "--python")
+def make_environment(home: Path, *steps: Sequence[object]) -> None:
+    """Replace `home` by a new environment. Each step has the arguments of one `uv pip install`."""
     try:
-        _uv(*create, PYTHON)
-    except BenchmarkError as error:
-        prefix = HOME / "python"
-        if not (prefix / "installed.txt").exists():
-            print(f"uv found no Python {PYTHON}, so one from conda-forge goes into {prefix}", file=sys.stderr)
-            HOME.mkdir(parents=True, exist_ok=True)
-            shutil.rmtree(prefix, ignore_errors=True)
-            if subprocess.run([CONDA_CREATE, prefix, f"python={PYTHON}"], check=False).returncode != 0:
-                raise BenchmarkError(
-                    f"{error}\n{home.name} needs Python {PYTHON}. Put one on the PATH, and try again."
-                ) from error
-            (prefix / "installed.txt").touch()
-        _uv(*create, prefix / "bin/python")
+        environments.create(HOME, PYTHON, home)
+        for step in steps:
+            environments.install(HOME, home, "--compile-bytecode", *step)
+    except environments.InstallError as error:
+        raise BenchmarkError(str(error)) from error
 
 
 def install(package: Package) -> Path:
@@ -100,20 +63,10 @@ def install(package: Package) -> Path:
     if not package.is_installed():
         print(f"{package.name} {package.version} goes into {package.home} ({package.size})", file=sys.stderr)
         with progress(f"installing {package.name}"):
-            _create_environment(package.home)
-            pip = ("pip", "install", "--compile-bytecode", "--python", python)
-            if package.needs:
-                _uv(*pip, *package.needs.split())
-            _uv(*pip, *(["--no-deps"] if package.needs else []), f"{package.name}=={package.version}")
+            named = [*(["--no-deps"] if package.needs else []), f"{package.name}=={package.version}"]
+            make_environment(package.home, *filter(None, (package.needs.split(), named)))
         (package.home / "installed.txt").write_text(repr(package))
     return python
-
-
-def install_pinned(home: Path, requirements: Path) -> None:
-    """Replace `home` by an environment with exactly the packages of that file."""
-    _create_environment(home)
-    only_these = ("--only-binary", ":all:", "--no-deps", "--requirements", requirements)
-    _uv("pip", "install", "--compile-bytecode", "--python", home / "bin/python", *only_these)
 
 
 def tokenizer(name: str, python: Path) -> Path:

@@ -42,7 +42,7 @@ def install() -> Path:
     home, installed = CACHE / "dynamo", CACHE / "installed-dynamo.txt"
     if not installed.exists() or installed.read_text() != PACKAGES.read_text():
         print(f"installing Dynamo {version()} into {home}", file=sys.stderr)
-        load_tool_setup.install_pinned(home, PACKAGES)
+        load_tool_setup.make_environment(home, ("--only-binary", ":all:", "--no-deps", "--requirements", PACKAGES))
         shutil.copyfile(PACKAGES, installed)
     return home / "bin/python"
 
