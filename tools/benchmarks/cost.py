@@ -14,10 +14,10 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from lib.clients import CHAT_PATH, Connection, chat
+from lib.clients import CHAT_PATH, Connection
 from lib.driver import Driver
 from lib.proxies import GRAPEVINE, PROGRAMS, Proxy, Setup, mocks, sized_vllms
-from lib.run import BenchmarkError, in_turns, output_of
+from lib.run import BenchmarkError, output_of
 from lib.table import Table
 
 DRIVER = Driver(__doc__, *PROGRAMS)
@@ -28,8 +28,6 @@ GOSSIP_RATE = 50
 WORDS = "the vine grows along a wall and bears its fruit late in autumn when days are short\n".split(" ")
 NO_ADMISSION = {"no admission": (GRAPEVINE, "--admission=off")}
 NO_ANALYSIS = {"no miss analysis": (GRAPEVINE, "--prefill-history-bytes=0")}
-TENANT_KEYS = {"grapevine": "sk-acme", "no tenant": "sk-none", "no limit": "sk-free"}
-TENANT_FLAGS = "--api-key=sk-none --tenant-api-keys free:sk-free acme:sk-acme --tenant-token-limit=acme=1e12"
 
 
 def prose(seed: str, size: int) -> str:
@@ -104,27 +102,6 @@ def instructions(requests: int = 200, beside: Path | None = None) -> None:
             if node.metric("gv_queue_holds_total") > 0:
                 raise BenchmarkError("requests were queued, although the engines have room")
     table.print(*list(commands)[1:])
-
-
-@DRIVER.part(rounds=1, requests=2)
-def token_limit(rounds: int = 3, requests: int = 80) -> None:
-    """Instructions of a 2 KB request of a tenant with a token limit. Its 32 tokens of output arrive at once."""
-    table = Table(*TENANT_KEYS)
-    with mocks("--speed=0") as setup:
-        node = start_counted(setup, GRAPEVINE, *TENANT_FLAGS.split())
-
-        def send(key: str, is_streamed: bool, count: int) -> None:
-            connection = Connection(node.port)
-            body = chat("vine" * 500, model="mock-model", max_tokens=32, ignore_eos=True, stream=is_streamed)
-            for _ in range(count):
-                connection.call("POST", CHAT_PATH, body, authorization=f"Bearer {key}")
-
-        for row in ("request", "stream"):
-            for name in in_turns(TENANT_KEYS, rounds):
-                table.add(
-                    row, name, count_instructions(node, partial(send, TENANT_KEYS[name], row == "stream"), 2, requests)
-                )
-    table.print("no tenant", "no limit")
 
 
 def count_gossip(nodes: list[Proxy], seconds: int) -> dict[str, float]:

@@ -57,8 +57,8 @@ def h100(
     report: bool = False,
     logs: Path | None = None,
 ) -> None:
-    """--contenders also takes smg, vllm-router, a release such as 0.6.0, a folder of binaries, and mixtures such as
-    dp-aware@0.6.0. --loads takes all of lib/load/suites/h100.py. With -reported after a load's name, its engines
+    """--contenders also takes smg, vllm-router, a release such as 0.7.0, a folder of binaries, and mixtures such as
+    dp-aware@0.7.0. --loads takes all of lib/load/suites/h100.py. With -reported after a load's name, its engines
     report cached tokens, and with -late, prompts reach them up to 5 s late.
     --runs repeats each point with the next seeds, --at-once loads run side by side, and --flags go to grapevine.
     --keep saves the points in a folder, such as tools/benchmarks/results, from which the same command resumes.

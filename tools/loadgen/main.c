@@ -10,7 +10,6 @@ static const struct {
 } modes[] = {
     {"measure", "rate, latency, CPU time and memory of any proxy that runs", measure_main},
     {"storm", "is every byte right while engines and clients have faults?", storm_main},
-    {"continue", "are streams whole while engines are killed, stopped and removed?", continue_main},
     {"idle", "are many silent streams delivered, and what memory do they take?", idle_main}};
 
 int main(int argc, char **argv)

@@ -16,7 +16,6 @@
 
 int measure_main(char **argv);
 int storm_main(char **argv);
-int continue_main(char **argv);
 int idle_main(char **argv);
 
 #endif

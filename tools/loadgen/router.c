@@ -31,7 +31,8 @@ static struct gv_buf answer = {.max_bytes = ANSWER_BYTES, .kind = GV_MEM_BUFFER}
 
 /* ---- the process ---- */
 
-pid_t spawn(const char *folder, char *const *argv, char *line, size_t size)
+/* Start `argv[0]` of `folder` (NULL: that of this program), and copy its first line. */
+static pid_t spawn(const char *folder, char *const *argv, char *line, size_t size)
 {
     char self[PATH_MAX] = "", path[PATH_MAX];
     int out[2];
@@ -176,7 +177,8 @@ int router_ask(uint16_t port, const char *method_and_path, const char *body)
     return client.is_complete ? client.status : 0;
 }
 
-const char *router_answer(void)
+/* The body of the last answer, if that had status 200; else "". */
+static const char *router_answer(void)
 {
     return (const char *)gv_buf_slice(&answer).data;
 }

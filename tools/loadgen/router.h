@@ -19,9 +19,6 @@ struct router {
 
 extern struct router router;
 
-/** Start `argv[0]` of `folder` (NULL: that of this program), and copy its first line. */
-pid_t spawn(const char *folder, char *const *argv, char *line, size_t size);
-
 /** Start grapevine of $GV_BIN, or else of this program's folder, on free ports and with
  * `engine_count` checked engines of this process. `flags` are separated by spaces. */
 void router_start(uint32_t engine_count, const char *flags, ...) GV_PRINTF(2, 3);
@@ -31,9 +28,6 @@ int router_stop(void);
 
 /** Send a request such as "GET /workers". Returns the status; 0: no answer came within 60 s. */
 int router_ask(uint16_t port, const char *method_and_path, const char *body);
-
-/** The body of the last answer, if that had status 200; else "". */
-const char *router_answer(void);
 
 bool router_is_ready(void);
 void router_await_ready(void);

@@ -6,7 +6,7 @@
  * One process can be many engines, each on its own port. When all ports are open it prints one line
  * to stdout: "mockworker: ready on 127.0.0.1:9001 127.0.0.1:9002".
  *
- * `mockworker instant` and `mockworker words` follow a script instead (script/script.h).
+ * `mockworker instant` follows a script instead (script/script.h).
  */
 #include "common/flags.h"
 #include "mock.h"

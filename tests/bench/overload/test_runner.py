@@ -27,7 +27,7 @@ from lib.load.fleets.engines import Engines
 from lib.load.fleets.simulated_gpus import SimulatedGpus
 from lib.load.point import Point
 from lib.load.site import Site
-from lib.load.store import FORMAT, RESULTS, Record, Store
+from lib.load.store import FORMAT, RESULTS, Record, Store, line_of
 from lib.load.suites import h100
 from lib.load.suites.suite import Choice
 from lib.load.workloads import own, senders
@@ -83,6 +83,14 @@ class Stores(InFolder):
             self.assertEqual((store.records, self.file.exists()), ({}, False))
         Store(self.file).add(record(PLAN.points[0], LOST_SHARE_MAX))
 
+    def test_a_store_of_release_0_7_0_opens_whole(self) -> None:
+        file = Path(__file__).with_name("store-0.7.0.jsonl")
+        for line, read in zip(file.read_text().splitlines(), Store(file).records.values(), strict=True):
+            stored, again = json.loads(line), line_of(read)
+            self.assertEqual(again["point"], stored["point"])
+            for name, figures in stored["players"].items():
+                self.assertEqual({key: again["players"][name][key] for key in figures}, figures)
+
     def test_all_published_data_has_this_format(self) -> None:
         self.assertGreater(min(len(Store(file).records) for file in RESULTS.iterdir()), 0)
 
@@ -108,10 +116,10 @@ class Plans(unittest.TestCase):
         self.assertRaisesRegex(BenchmarkError, "rename", Choice(SUITE, [other], CONTENDERS, range(1)).plan, 240)
 
     def test_a_release_or_a_folder_is_a_contender(self) -> None:
-        programs = [Contender(load.full_name(name)).program for name in ("0.6.0", "off@0.6.0", "/a/bin", "off")]
-        release = Path("build/releases/0.6.0/bin/grapevine")
+        programs = [Contender(load.full_name(name)).program for name in ("0.7.0", "off@0.7.0", "/a/bin", "off")]
+        release = Path("build/releases/0.7.0/bin/grapevine")
         self.assertEqual(programs, [release, release, Path("/a/bin/grapevine"), None])
-        for name in ("dynamo", "smg@0.6.0", ""):
+        for name in ("dynamo", "smg@0.7.0", ""):
             self.assertRaisesRegex(BenchmarkError, "--contenders takes", load.full_name, name)
 
 

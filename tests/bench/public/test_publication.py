@@ -65,8 +65,10 @@ class Publishing(unittest.TestCase):
         self.assertEqual(max(Counter(replace(point, load=0) for point in reported if point.seed > 1).values()), 2)
 
     def test_docs_writes_the_table_the_failures_and_the_losses_without_measuring(self) -> None:
+        store = Store()
+        store.records = dict(self.results)
         with (
-            mock.patch.object(public, "Store", return_value=Store(None, self.results.values())),
+            mock.patch.object(public, "Store", return_value=store),
             mock.patch.object(sys, "argv", ["public", "--docs"]),
             contextlib.redirect_stdout(io.StringIO()),
         ):

@@ -1,7 +1,6 @@
 /*
  * test_idle.c - runs `loadgen idle`: streams that are silent for a while must be delivered
- * completely, and leave no state in the router. `tools/bench scale streams --vm` does the same with
- * tens of thousands of streams.
+ * completely, and leave no state in the router.
  */
 #include "support/process.h"
 #include "support/suite.h"

@@ -11,7 +11,6 @@ from .proxies import Proxy
 from .run import BIN, BenchmarkError, output_of
 
 CHAT_PATH = "/v1/chat/completions"
-TURNS = 5
 
 
 class Connection:
@@ -49,16 +48,3 @@ def replay(nodes: list[Proxy], *flags: object) -> Any:
     """Send a trace through real routers, and return the report."""
     urls = ",".join(url_of(node.port) for node in nodes)
     return json.loads(output_of(BIN / "replay", *flags, "--routers", urls, "-o", "json"))
-
-
-def send_conversations(nodes: list[Proxy], requests: int, rate: int, batch: int = 0) -> Any:
-    """Conversations of five turns that no other batch has. Returns the report of `replay`."""
-    trace = nodes[0].process.log.with_name("trace.jsonl")
-    with trace.open("w") as lines:
-        for number in range(requests):
-            session, turn = number // TURNS, number % TURNS + 1
-            blocks = [[1, 4], [1000 + (batch * 100_000 + session) * 100, 4 * turn]]
-            line = {"trace": f"{batch}-{session}", "t": turn, "in": 64 * (4 + 4 * turn), "out": 4, "h": blocks}
-            print(json.dumps(line), file=lines)
-    flags = f"--format agentic --rate {rate} --concurrency-max 64 --session-spread-s 1 --agreement 0"
-    return replay(nodes, "--trace", trace, *flags.split())

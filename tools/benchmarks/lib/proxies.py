@@ -1,18 +1,15 @@
 """Starts mock engines, and grapevine, rival routers, HAProxy and nginx in front of them."""
 
-import json
 import os
 import re
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from launcher.cluster import start_cluster, start_engines, start_node, worker_flags
-from launcher.loopback import fetch, free_port
+from launcher.loopback import fetch, free_port, url_of
 from launcher.process import Processes, Program
 
 from .run import BIN, OTHER_CORE, PROXY_CORE, BenchmarkError, output_of, processes
@@ -60,11 +57,6 @@ class Proxy:
         table.add(f"{row}, CPU us", column, figures["cpu_us"] / figures[count])
         table.add(f"{row}s/s", column, figures[rate])
 
-    def idle_cpu_percent(self, seconds: float) -> float:
-        before_us = self.process.cpu_us()
-        time.sleep(seconds)
-        return (self.process.cpu_us() - before_us) / seconds / 1e4
-
     def series(self, name: str) -> dict[str, float]:
         """Of grapevine: the values of a metric, by their labels."""
         page = fetch(self.port, "/metrics")
@@ -76,10 +68,6 @@ class Proxy:
         """The sum of the series whose labels contain `label`."""
         return sum(value for labels, value in self.series(name).items() if label in labels)
 
-    def view(self, name: str) -> Any:
-        """Of grapevine: a view of the admin API, such as "status"."""
-        return json.loads(fetch(self.port, f"/grapevine/v1/{name}"))
-
 
 @dataclass(frozen=True)
 class Setup:
@@ -88,14 +76,10 @@ class Setup:
     group: Processes
     engines: list[int]
     cores: set[int] = field(default_factory=lambda: {PROXY_CORE})
-    certificate: Path | None = None  # for TLS; the key is beside it, with ".key" added
-
-    def url(self, port: int) -> str:
-        return f"http{'s' if self.certificate else ''}://127.0.0.1:{port}"
 
     def _start(self, port: int, ready_path: str, *command: object) -> Proxy:
         process = self.group.start(*command, cores=self.cores)
-        probe = ["curl", "-fsk", "-m", "2", "-o", "/dev/null", self.url(port) + ready_path]
+        probe = ["curl", "-fs", "-m", "2", "-o", "/dev/null", url_of(port) + ready_path]
         process.wait_until(lambda: subprocess.run(probe, check=False).returncode == 0)
         return Proxy(process, port)
 
@@ -112,8 +96,6 @@ class Setup:
 
     def grapevine(self, *flags: object, program: Path = GRAPEVINE) -> Proxy:
         """With the defaults, so the access log is on. It goes to a file."""
-        if self.certificate:
-            flags = (*flags, "--tls-cert-path", self.certificate, "--tls-key-path", f"{self.certificate}.key")
         node = start_node(self.group, *flags, *worker_flags(self.engines), binary=program, cores=self.cores)
         node.wait_until_ready()
         return Proxy(node.program, node.port)
@@ -141,7 +123,7 @@ class Setup:
             "balance roundrobin",
             *(f"timeout {what} 60s" for what in ("connect", "client", "server")),
             *([] if is_bare else ["log stderr format raw local0", "option httplog", "option http-no-delay"]),
-            f"bind 127.0.0.1:{port}" + (f" ssl crt {self.certificate}" if self.certificate else ""),
+            f"bind 127.0.0.1:{port}",
             *(f"server w{engine} 127.0.0.1:{engine}" for engine in self.engines),
         ]
         config = self.group.folder / f"haproxy-{port}.cfg"
@@ -150,8 +132,6 @@ class Setup:
 
     def nginx(self) -> Proxy:
         port = free_port()
-        tls = f" ssl; ssl_protocols TLSv1.3; ssl_certificate {self.certificate}; "
-        tls += f"ssl_certificate_key {self.certificate}.key"
         folders = (f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         config = self.group.folder / f"nginx-{port}.conf"
         config.write_text(f"""
@@ -165,7 +145,7 @@ class Setup:
                     keepalive 512; keepalive_requests 1000000000;
                 }}
                 server {{
-                    listen 127.0.0.1:{port} backlog=4096{tls if self.certificate else ""};
+                    listen 127.0.0.1:{port} backlog=4096;
                     location / {{
                         proxy_pass http://workers; proxy_http_version 1.1;
                         proxy_set_header Connection ""; proxy_buffering off;

@@ -26,10 +26,6 @@ def _cell(values: list[float]) -> str:
     return f"{value:,.{0 if value >= 100 or isinstance(value, int) else 1 if value >= 10 else 2}f}"
 
 
-def print_figures(figures: dict[str, float]) -> None:
-    print_table(("", "grapevine"), ((name, _cell([figure])) for name, figure in figures.items()))
-
-
 def _ratio_cell(values: list[float]) -> str:
     """With the quartiles, which show whether a difference exceeds the noise. Of three rounds, they are the range."""
     if len(values) < 3:

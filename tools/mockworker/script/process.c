@@ -1,5 +1,5 @@
 /*
- * process.c - a script as a process of its own: `mockworker instant` and `mockworker words`.
+ * process.c - a script as a process of its own: `mockworker instant`.
  */
 #include "common/flags.h"
 #include "script.h"
@@ -14,40 +14,34 @@ static const struct flag flags[] = {
      .u16 = &script_options.port, .max = UINT16_MAX - SCRIPT_PORTS_MAX},
     {"--count N", "engines (1)", .u32 = &script_options.count, .min = 1, .max = SCRIPT_PORTS_MAX},
     {"--gap-us G",
-     "events are written every G microseconds; instant with 0: whenever a socket accepts them (50)",
+     "events are written every G microseconds; 0: whenever a socket accepts them (50)",
      .u32 = &script_options.gap_us, .max = 1e6},
     {"--token-us T",
-     "time between two writes of a stream; instant without it: one stream in turn writes in each "
+     "time between two writes of a stream; without it: one stream in turn writes in each "
      "gap, so that no two events of a stream can be coalesced",
      .u32 = &script_options.token_us},
-    {"--batch B", "instant: events in one write (1)", .u32 = &script_options.batch, .min = 1,
+    {"--batch B", "events in one write (1)", .u32 = &script_options.batch, .min = 1,
      .max = SCRIPT_BATCH_MAX},
     {.name = NULL}};
 
 void script_run(char **argv)
 {
     const struct script_options *options = &script_options;
-    bool is_instant = strcmp(argv[0], "instant") == 0;
-    if (!is_instant && strcmp(argv[0], "words") != 0) {
+    if (strcmp(argv[0], "instant") != 0) {
         return;
     }
-    flags_read(is_instant ? "mockworker instant" : "mockworker words",
-               "engines that follow a script", flags, argv);
-    if (!is_instant && options->gap_us == 0) {
-        flags_refuse("--gap-us takes at least 1");
-    }
+    flags_read("mockworker instant", "engines that follow a script", flags, argv);
     poller_open();
     printf("mockworker: ready on");
     for (uint32_t i = 0; i < options->count; i++) {
-        printf(" 127.0.0.1:%u",
-               script_listen(is_instant ? &instant_script : &words_script,
-                             options->port == 0 ? 0 : (uint16_t)(options->port + i)));
+        printf(
+            " 127.0.0.1:%u",
+            script_listen(&instant_script, options->port == 0 ? 0 : (uint16_t)(options->port + i)));
     }
     printf("\n");
     fflush(stdout);
     if (options->gap_us > 0) {
-        poller_every(clock_ns(), options->gap_us * UINT64_C(1000),
-                     is_instant ? instant_on_time : words_on_time);
+        poller_every(clock_ns(), options->gap_us * UINT64_C(1000), instant_on_time);
     }
     for (;;) {
         poller_wait(-1);

@@ -2,7 +2,6 @@
  * script.h - engines that follow a script instead of the model of cache and timing.
  *
  *     instant   a fixed answer at almost no cost, so that a benchmark measures the router
- *     words     an answer that can be continued from any word
  *     checked   answers with faults at any byte, or held open, for a client in the same process
  *
  * conn.c is their HTTP side: it accepts the router's connections and reads whole requests.
@@ -67,16 +66,11 @@ struct script_options {
     uint32_t count, gap_us, token_us, batch;
 };
 extern struct script_options script_options;
-/** Be `mockworker instant` or `mockworker words` until killed. Returns if argv[0] is neither. */
+/** Be `mockworker instant` until killed. Returns if argv[0] is another word. */
 void script_run(char **argv);
 
-/* instant.c, words.c: the script, and its function for a timer of script_options.gap_us. */
-extern const struct script instant_script, words_script;
+/* instant.c: the script, and its function for a timer of script_options.gap_us. */
+extern const struct script instant_script;
 void instant_on_time(uint64_t gaps);
-void words_on_time(uint64_t gaps);
-
-#define WORDS_PROMPT_TOKENS 1000 /* of every prompt, as counted in the usage */
-/** Word `number` of a stream is a space and this number in hexadecimal. */
-uint32_t words_word(uint64_t stream, uint32_t number);
 
 #endif

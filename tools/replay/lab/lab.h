@@ -31,7 +31,7 @@
 #define LAB_FLEET_MAX      1000                /* engines at one time */
 #define LAB_ENGINES_MAX    (2 * LAB_FLEET_MAX) /* with their replacements */
 #define LAB_CONTENDERS_MAX 32
-#define LAB_BUCKETS        60 /* of time, in plots */
+#define LAB_BUCKETS        60 /* of time, for the size of a fleet */
 #define LAB_NAME_BYTES     40
 #define LAB_TENANTS_MAX    8
 #define LAB_ADAPTERS_MAX   256
@@ -253,17 +253,9 @@ struct lab_options {
     bool reads_gauge;   /* report the mean of the autoscaling gauge */
     bool judges_causes; /* routers give causes to computed tokens; see causes.h */
     bool json;
-    const char *svg_file; /* NULL: none */
     /* The caller's own routers instead of the contender's (for tests). Borrowed; NULL: none. */
     const struct lab_router_ops *ops;
     void *state;
-};
-
-/* Sums over one interval, for plots. */
-struct lab_bucket {
-    uint64_t prompt_tokens, cached_tokens;
-    uint64_t first_count;
-    double first_sum_us;
 };
 
 struct lab_served {
@@ -307,7 +299,7 @@ struct lab_moves {
     uint64_t recomputed_tokens; /* of prompts that an earlier turn has sent */
 };
 
-/* Chats count only in `requests`, `retries`, `failed`, `preemptions`, `turns` and `buckets`. */
+/* Chats count only in `requests`, `retries`, `failed`, `preemptions` and `turns`. */
 struct lab_result {
     struct lab_contender contender;
     uint64_t requests, retries, failed;
@@ -345,7 +337,6 @@ struct lab_result {
     struct lab_gauge gauges[GV_POOL_COUNT];
     struct lab_fleet_result fleet;
     struct lab_overflow_result overflow; /* other members count the tokens and turns of engines */
-    struct lab_bucket buckets[LAB_BUCKETS];
 };
 
 struct lab_possible {
@@ -567,7 +558,7 @@ double lab_held_share(const struct lab_result *result);
 double lab_tenant_share(const struct lab_result *result, uint32_t tenant);
 const char *lab_situation_name(enum lab_situation situation);
 
-/** report.c, plot.c. */
+/** report.c. */
 void lab_print(const struct lab_options *options, const struct corpus *corpus,
                const struct lab_possible *possible, const struct lab_result *results,
                uint32_t count);
@@ -583,9 +574,6 @@ void lab_print_fleets(const struct lab_options *options,
 bool lab_run_overflows(const struct lab_options *options, struct lab_result results[LAB_OVERFLOWS]);
 void lab_print_overflows(const struct lab_options *options,
                          const struct lab_result results[LAB_OVERFLOWS]);
-/** false: a message was printed. */
-bool lab_plot(const struct lab_options *options, const struct lab_possible *possible,
-              const struct lab_result *results, uint32_t count);
 
 /** The subcommand; an exit code. */
 int lab_main(char **argv);

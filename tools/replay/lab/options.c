@@ -310,7 +310,6 @@ static const struct flag flags[] = {
      .on = &given.judges_causes},
     {"--gauge", "with --agents and --json: the mean of the autoscaling gauge, and of its parts",
      .on = &given.reads_gauge},
-    {"--svg FILE", "and draw it", .text = &given.svg_file},
     {.name = NULL}};
 
 static const char summary[] = "ways to route compared over one load, in virtual time";
@@ -445,8 +444,6 @@ static int run_trace(struct lab_result *results)
     bool good = run_all(&given, &corpus, results);
     if (good) {
         lab_print(&given, &corpus, &possible, results, given.contender_count);
-        good =
-            given.svg_file == NULL || lab_plot(&given, &possible, results, given.contender_count);
     }
     corpus_free(&corpus);
     return good ? 0 : 2;

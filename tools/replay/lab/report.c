@@ -104,20 +104,6 @@ static void print_table(const struct lab_options *options, const struct corpus *
     }
 }
 
-static json_t *buckets_json(const struct lab_result *result)
-{
-    json_t *json = json_array();
-    for (uint32_t i = 0; i < LAB_BUCKETS; i++) {
-        const struct lab_bucket *bucket = &result->buckets[i];
-        json_array_append_new(
-            json, json_pack("{s:f,s:f}", "hit_rate",
-                            share((double)bucket->cached_tokens, (double)bucket->prompt_tokens),
-                            "first_token_ms",
-                            share(bucket->first_sum_us / 1000, (double)bucket->first_count)));
-    }
-    return json;
-}
-
 static json_t *result_json(const struct lab_possible *possible, const struct lab_result *result)
 {
     json_t *json = json_pack(
@@ -152,7 +138,6 @@ static json_t *result_json(const struct lab_possible *possible, const struct lab
     json_object_set_new(json, "mesh_bytes", json_integer((json_int_t)result->mesh_bytes));
     json_object_set_new(json, "visible_p99_us", json_integer((json_int_t)result->visible_p99_us));
     json_object_set_new(json, "trouble", json_string(result->violation));
-    json_object_set_new(json, "over_time", buckets_json(result));
     const struct figures figures = figures_of(result);
     json_object_update_missing_new(json, figures_json(&figures));
     return json;

@@ -37,13 +37,6 @@ void tally_release(struct lab *lab, const struct flight *flight, enum gv_hold_re
     lab->result->turns.held[reason] += flight->arrived_us >= lab->counts_from_us;
 }
 
-static struct lab_bucket *bucket_at(struct lab *lab, uint64_t at_us)
-{
-    uint64_t width_us = lab->span_us / LAB_BUCKETS + 1;
-    uint64_t at = at_us / width_us;
-    return &lab->result->buckets[at < LAB_BUCKETS ? at : LAB_BUCKETS - 1];
-}
-
 static void lengthen(uint64_t *longest_us, uint64_t wait_us)
 {
     *longest_us = wait_us > *longest_us ? wait_us : *longest_us;
@@ -88,11 +81,6 @@ void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at
     uint64_t tokens = flight->job.prompt->tokens;
     uint64_t cached_tokens = flight->job.work.cached_tokens;
     uint64_t wait_us = at_us - flight->arrived_us;
-    struct lab_bucket *bucket = bucket_at(lab, flight->arrived_us);
-    bucket->prompt_tokens += tokens;
-    bucket->cached_tokens += cached_tokens;
-    bucket->first_count += 1;
-    bucket->first_sum_us += (double)wait_us;
     add_ttft(lab, flight, wait_us);
     if (!counts(lab)) {
         return;
