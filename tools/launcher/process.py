@@ -165,7 +165,6 @@ class Processes:
         program.start()
         return program
 
-
     def __enter__(self) -> Processes:
         self.folder.mkdir(parents=True, exist_ok=True)
         return self
