@@ -6,7 +6,7 @@
  * One process can be many engines, each on its own port. When all ports are open it prints one line
  * to stdout: "mockworker: ready on 127.0.0.1:9001 127.0.0.1:9002".
  *
- * `mockworker instant` and `mockworker words` follow a script instead (script/script.h).
+ * `mockworker instant` follows a script instead (script/script.h).
  */
 #include "common/flags.h"
 #include "mock.h"
@@ -484,7 +484,7 @@ int main(int argc, char **argv)
     gv_buf_init(&mock.history_prefix, GV_MEM_BUFFER, 256);
     host_cache_init(&mock.shared_store.blocks);
     mock.shared_store.capacity_tokens = mock.options.shared_store_tokens;
-    mock.shared_store.write_policy = (enum write_policy)mock.options.write_policy;
+    mock.shared_store.write_policy = mock.options.write_policy;
     mock.workers = gv_mem_new(GV_MEM_GENERAL, mock.options.worker_count * sizeof *mock.workers);
     enum gv_err err = mock.workers == NULL ? GV_ENOMEM : open_all(&mock);
     if (err == GV_OK) {
