@@ -1,7 +1,7 @@
 // The overview, `top`, `status` and `doctor` say the same of real nodes, or say that they cannot tell.
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { PATIENT_OVERVIEW, inMesh, needsReleases, releaseOf, startEngine, startMember, startNode, startReadyCluster } from './cluster.js';
+import { PATIENT_OVERVIEW, inMesh, needsRelease, releaseOf, startEngine, startMember, startNode, startReadyCluster } from './cluster.js';
 import { chat } from './requests.js';
 import { listen, sendJson } from './servers.js';
 import { readUntil } from './until.js';
@@ -42,10 +42,9 @@ test('the overview compares a state once it has rested', async (t) => {
   await overviewWhen(a, ({ state }) => state === 'healthy');
 });
 
-test('the overview says that it cannot compare an older node, and status compares it from either side', needsReleases('0.4.0'), async (t) => {
+test('status compares the options of a node of 0.7.0 from either side', needsRelease('0.7.0'), async (t) => {
   const [a] = await startReadyCluster(t, 1, FLAGS);
-  const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', a), ...PATIENT_OVERVIEW, ...FLAGS, '--retry-max-retries', '7');
-  await overviewWhen(a, ({ alarms }) => /old .*vinectl status/.test(ofKind(alarms, 'incomplete')?.culprit));
+  const old = await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', a), ...PATIENT_OVERVIEW, ...FLAGS, '--retry-max-retries', '7');
   for (const node of [a, old]) {
     const { code, json } = await readUntil(() => ask(node, 'status'), (run) => run.json.nodes.length === 2);
     assert.deepEqual([code, json.healthy, json.agree], [1, false, false]);

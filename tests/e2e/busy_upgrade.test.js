@@ -2,10 +2,10 @@
 // limits. A client goes to the next node when a port is closed; nothing else is forgiven. Each request has its own
 // connection; restart.test.js has clients that keep theirs.
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, assertWhole, startClients } from './answers.js';
-import { BIN, needsReleases, releaseOf, startEngine } from './cluster.js';
+import { BIN, needsRelease, releaseOf, startEngine } from './cluster.js';
 import { jsonLinesOf } from './files.js';
 import { stop } from './programs.js';
 import { ask } from './releases.js';
@@ -106,18 +106,12 @@ const upgrade = async (t, release) => {
     assert.ok(served <= most);
   });
 
-  await t.test('holds a tenant to its tokens, apart from those that the stopped nodes had counted', (one) => {
-    const billsAt = (some) => requestsOf(some, 'metered', 200).map((line) => line.prompt_tokens + line.output_tokens);
-    const bills = billsAt(nodes);
+  await t.test('holds a tenant to its tokens', (one) => {
+    const bills = requestsOf(nodes, 'metered', 200).map((line) => line.prompt_tokens + line.output_tokens);
     const allowed = TOKENS_PER_MINUTE * (1 + seconds / 60) + NODES.length * Math.max(...bills);
-    const forgotten = sum(old.map((node) => Math.min(TOKENS_PER_MINUTE, sum(billsAt([node])))));
-    one.diagnostic(`${sum(bills)} tokens of at most ${allowed.toFixed(0)} + ${forgotten}, ${requestsOf(nodes, 'metered', 429).length} requests refused`);
-    assert.ok(sum(bills) <= allowed + forgotten);
+    one.diagnostic(`${sum(bills)} tokens of at most ${allowed.toFixed(0)}, ${requestsOf(nodes, 'metered', 429).length} requests refused`);
+    assert.ok(sum(bills) <= allowed);
   });
 };
 
-describe('busy clusters', { concurrency: true }, () => {
-  for (const version of ['0.3.0', '0.4.0']) {
-    test(`a rolling upgrade from ${version} with waiting requests, aliases and limits`, needsReleases(version), (t) => upgrade(t, releaseOf(version)));
-  }
-});
+test('a rolling upgrade from 0.7.0 with waiting requests, aliases and limits', needsRelease('0.7.0'), (t) => upgrade(t, releaseOf('0.7.0')));

@@ -18,14 +18,9 @@ import { awaitMembers, awaitReady, awaitWorkers } from './views.js';
 
 export const BIN = resolve(process.env.GV_BIN ?? fileURLToPath(new URL('../../build/dev/bin', import.meta.url)));
 
-// GV_RELEASES is the folder that tools/build-releases fills, in the gate with only some of the releases. A test that
-// runs any has needsReleases() of them as its options.
-const hasRelease = (version) => existsSync(`${process.env.GV_RELEASES}/${version}`);
+// GV_RELEASES is the folder that tools/build-releases fills. A test that runs a release has needsRelease() as its options.
 export const releaseOf = (version) => `${process.env.GV_RELEASES}/${version}/bin`;
-export const needsReleases = (...versions) => {
-  const missing = versions.filter((version) => !hasRelease(version));
-  return { skip: missing.length > 0 && `needs release ${missing.join(' and ')} in GV_RELEASES` };
-};
+export const needsRelease = (version) => ({ skip: !existsSync(releaseOf(version)) && `needs release ${version} in GV_RELEASES` });
 
 // With these settings a node shuts down in good order after its test, so that a sanitizer can look for leaks.
 export const GRACEFUL = { lastSignal: 'SIGTERM' };
@@ -53,7 +48,7 @@ export const userRing = () => {
   return path;
 };
 
-// Earlier releases do not look for that ring themselves.
+// 0.7.0 does not look for that ring itself.
 const lacksRing = ({ programs = BIN, isRingless }, flags) => programs !== BIN && !isRingless &&
   flags.some((flag) => ['--enable-mesh', '--seeds'].includes(flag)) &&
   !flags.some((flag) => ['--mesh-keyring', '--mesh-insecure'].includes(flag));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import { BIN, MESH, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
+import { BIN, MESH, startEngine, startNode } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { startBehindName } from './named_cluster.js';
 import { freePort } from './ports.js';
@@ -375,23 +375,9 @@ describe('nodes', { concurrency: true }, () => {
     const node = await nodeFor(t, [(await mock(t)).url]);
     const through = async (refuses) => doctor({ url: await startProxy(t, node.url, (request, response) =>
       request.url.includes('/doctor') && refuses(request, response)) }, '-o', 'table');
-    expectRun(await through((_, response) => response.writeHead(404).end()), 4, /has no doctor/, /--enable-cache-report/);
+    expectRun(await through((_, response) => response.writeHead(404).end()), 4, /No node has tested/, /--enable-cache-report/);
     expectRun(await through(({ method }, response) => method === 'POST' && response.writeHead(504).end()), 4, /did not finish/, /504/);
   });
-
-  for (const version of ['0.1.0', '0.2.0', '0.3.0']) {
-    test(`of ${version} get the flags to look for, and one newer node tries the engines for them`, needsReleases(version), async (t) => {
-      const { url } = await mock(t, '--hide-cached-tokens', '--kv-events', '0');
-      const old = await startNode(t, { programs: releaseOf(version) }, ...MESH, '--node-name', 'old', '--worker-urls', url);
-      expectRun(await doctor(old, '-o', 'table'), 4, /has no doctor.*\n  at: +old/, /No node has tested/, /--enable-cache-report/);
-      await nodeFor(t, [url], ...MESH, '--node-name', 'new', '--seeds', old.mesh);
-      expectRun(await vinectl(['--endpoint', old.url, 'wait', '--for', 'ready', '--nodes', '2']), 0);
-      const { json } = await doctor(old);
-      assert.equal(json.tried_from, 'new');
-      assert.deepEqual(linesOf(json.findings), [`${url} cached_tokens --enable-cache-report`]);
-      assert.deepEqual(linesOf(json.untried), ['old version null']);
-    });
-  }
 
   test('refuse a request that makes no sense', async (t) => {
     const node = await startJudged(t, 0, '--node-name', 'empty');

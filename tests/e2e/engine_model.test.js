@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { needsReleases, releaseOf, startEngine, startReadyCluster, startReadyNode } from './cluster.js';
+import { needsRelease, releaseOf, startEngine, startReadyCluster, startReadyNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
@@ -53,20 +53,18 @@ const saveMeasurements = async (t, flags, settings = {}) => {
 };
 
 describe('measurements end with the process of their engine', { concurrency: 4 }, () => {
-  for (const kind of [VLLM, '--kind sglang']) {
-    for (const [version, options] of [[undefined, {}], ['0.5.0', needsReleases('0.5.0')]]) {
-      test(`a file of ${version ?? 'today'} keeps them until a restart with an eighth of the cache: ${kind}`, options, async (t) => {
-        const { engine, start } = await saveMeasurements(t, `${kind} ${UNDERSTATED}`, version && { programs: releaseOf(version) });
-        const node = await start();
-        const kept = await awaitUpdate(node);
-        assert.ok(kept.trust > 1 && kept.blocks > 0, JSON.stringify(kept));
-        await stop(node, 'SIGKILL');
-        await restart(t, engine, `${kind} --capacity-tokens 400`);
-        const worker = await awaitUpdate(await start());
-        assert.deepEqual([worker.trust, worker.blocks], [1, 0]);
-        assert.equal(worker.estimates.cache_size.tokens, 400);
-      });
-    }
+  for (const [kind, version] of [[VLLM], ['--kind sglang'], [VLLM, '0.7.0']]) {
+    test(`a file of ${version ?? 'today'} keeps them until a restart with an eighth of the cache: ${kind}`, version && needsRelease(version), async (t) => {
+      const { engine, start } = await saveMeasurements(t, `${kind} ${UNDERSTATED}`, version && { programs: releaseOf(version) });
+      const node = await start();
+      const kept = await awaitUpdate(node);
+      assert.ok(kept.trust > 1 && kept.blocks > 0, JSON.stringify(kept));
+      await stop(node, 'SIGKILL');
+      await restart(t, engine, `${kind} --capacity-tokens 400`);
+      const worker = await awaitUpdate(await start());
+      assert.deepEqual([worker.trust, worker.blocks], [1, 0]);
+      assert.equal(worker.estimates.cache_size.tokens, 400);
+    });
   }
 
   test('an engine that no longer reports cached tokens is not taken to cache nothing', async (t) => {

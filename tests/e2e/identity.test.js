@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
+import { inMesh, needsRelease, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { stop } from './programs.js';
 import { fail, send } from './requests.js';
@@ -126,11 +126,11 @@ test('a tenant that sends the next turn of another, or a compaction under its he
 
 // One session has each of the keys in turn.
 for (const policy of ['consistent_hashing', 'manual']) {
-  test(`under ${policy} a turn follows its routing key and not its session, as in 0.4.0`, needsReleases('0.4.0'), async (t) => {
+  test(`under ${policy} a turn follows its routing key and not its session, as in 0.7.0`, needsRelease('0.7.0'), async (t) => {
     const { urls } = await startEngine(t, '--speed', '0', '--count', '3', '--capacity-tokens', '40000000');
     const keys = Array.from({ length: 24 }, (_, i) => `key-${i}`);
     const make = agent(CHAT, 'none');
-    const [now, before] = await Promise.all([{}, { programs: releaseOf('0.4.0') }].map(async (version) => {
+    const [now, before] = await Promise.all([{}, { programs: releaseOf('0.7.0') }].map(async (version) => {
       const node = await startNode(t, version, '--worker-urls', ...urls, '--policy', policy, '--prefix-hash-load-factor', '10', '--decision-headers');
       await awaitWorkers(node, urls.length);
       const workersFor = async (requestOf) => {
@@ -205,10 +205,10 @@ test('a node that joins late learns a session from its next turn elsewhere', asy
   expectSessions(results);
 });
 
-test('sessions outlast an upgrade from 0.5.0 and a restart, and keep their engines after a rollback', needsReleases('0.5.0'), async (t) => {
+test('sessions outlast an upgrade from 0.7.0 and a restart, and keep their engines after a rollback', needsRelease('0.7.0'), async (t) => {
   const { nodes, all, ask } = await start(t, { count: 1 });
   const flags = [...all, '--state-dir', makeFolder(), '--drain-settle-secs', '0'];
-  const old = { programs: releaseOf('0.5.0') };
+  const old = { programs: releaseOf('0.7.0') };
   const growing = [agent(CHAT, 'none'), ...RAW.map(([path, write], i) => (turn) => [path, write(prose(`saved ${i}`, 5000 + 300 * turn))])];
   const makers = [...growing, ...['timeFirst', 'slidingWindow', 'clearedResults'].map((habit) => agent(CHAT, habit)),
     ...[0, 1].map((i) => withHeaders(agent(CHAT, 'summaryWithHeader', i), { 'x-session-id': `${i}` }))];
@@ -246,7 +246,7 @@ const withSideQuestions = (seeds) => ({
   },
 });
 
-test('sessions with side questions keep their ids through a rollback to 0.7.0 and an upgrade', needsReleases('0.7.0'), async (t) => {
+test('sessions with side questions keep their ids through a rollback to 0.7.0 and an upgrade', needsRelease('0.7.0'), async (t) => {
   const { nodes, all, ask } = await start(t, { count: 1 });
   const flags = [...all, '--state-dir', makeFolder(), '--drain-settle-secs', '0'];
   const seeds = ['one', 'two'];
@@ -266,7 +266,7 @@ test('sessions with side questions keep their ids through a rollback to 0.7.0 an
   expectOwnIds(results);
 });
 
-test('sessions keep their ids across turns at a node of 0.7.0', needsReleases('0.7.0'), async (t) => {
+test('sessions keep their ids across turns at a node of 0.7.0', needsRelease('0.7.0'), async (t) => {
   const { nodes, all, join, play } = await start(t, { count: 1 });
   await join(await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', nodes[0]), ...all));
   expectSessions(await play([...['none', 'timeFirst', 'slidingWindow', 'summaryAndLastSteps'].map((habit) => agent(CHAT, habit)),
@@ -292,11 +292,11 @@ test('a session that is compacted under its header keeps its id and its side of 
   assert.equal(distinct(results.flat(), 'model'), 2);
 });
 
-test('a session keeps its id and its side of a split across turns at a node of 0.4.0', needsReleases('0.4.0'), async (t) => {
+test('a session keeps its id and its side of a split across turns at a node of 0.7.0', needsRelease('0.7.0'), async (t) => {
   const { nodes, all, join, play } = await start(t, { ...SPLIT, count: 1 });
-  await join(await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', nodes[0]), ...all));
+  await join(await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', nodes[0]), ...all));
   const results = await play(Array.from({ length: 10 }, (_, i) => inSplit(agent(CHAT, 'none', i))), 6);
-  expectOwnIds(results.map((turns) => turns.filter(({ id }) => id)));
+  expectOwnIds(results);
   assert.deepEqual(results.map((turns) => distinct(turns, 'model')), results.map(() => 1));
 });
 
@@ -353,9 +353,9 @@ const aboutImage = (seed, later, hasUuid = true) => inSplit((turn) => {
   return [CHAT, chatOf([{ type: 'text', text: 'What is this?' }, image], ...rest)];
 });
 
-test('a split assigns a conversation whose image has a uuid or an address as 0.4.0 does', needsReleases('0.4.0'), async (t) => {
+test('a split assigns a conversation whose image has a uuid or an address as 0.7.0 does', needsRelease('0.7.0'), async (t) => {
   const { nodes, all, join, play } = await start(t, { ...SPLIT, count: 1 });
-  await join(await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', nodes[0]), ...all));
+  await join(await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', nodes[0]), ...all));
   const results = await play(Array.from({ length: 32 }, (_, i) => aboutImage(i, undefined, i < 16)), 3);
   assert.deepEqual(results.map((turns) => distinct(turns, 'model')), results.map(() => 1));
   assert.equal(distinct(results.flat(), 'model'), 2);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { after, describe, it } from 'node:test';
-import { GRACEFUL, MESH, inMesh, launchNode, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
+import { GRACEFUL, MESH, launchNode, startEngine } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { startKubernetes } from './kubernetes_mock.js';
 import { freePort } from './ports.js';
@@ -107,19 +107,6 @@ describe('Kubernetes', { concurrency: 8 }, () => {
     await expectWorkers(node, workers);
     await node.logged(/worker.forgotten/);
   });
-
-  it('an unready pod gets no requests from a node of version 0.2.0 either',
-    needsReleases('0.2.0'), async (t) => {
-      const api = await startApi(t, { a: podOf(a), b: podOf(b) });
-      const old = await startNode(t, { programs: releaseOf('0.2.0'), env: api.env }, ...api.flags, ...SELECTOR, ...inMesh('old'));
-      const fresh = await api.startNode(...SELECTOR, ...inMesh('fresh', old));
-      await until('two watches', () => api.watches.size === 2);
-      await expectWorkers(fresh, [a, b]);
-      for (const [ready, workers] of [['False', [a]], ['True', [a, b]]]) {
-        api.set('b', podOf(b, {}, ready));
-        for (const node of [fresh, old]) await expectWorkers(node, workers);
-      }
-    });
 
   it('a model whose last pod has gone gets 503 and a gauge of 0, until --model-memory-secs are over', async (t) => {
     const large = await startEngine(t, '--model', 'large');

@@ -1,8 +1,8 @@
-// Workers belong to the nodes that list them: real routers whose files differ, also beside earlier releases.
+// Workers belong to the nodes that list them: real routers whose files differ, also beside 0.7.0.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, describe, it } from 'node:test';
-import { BIN, GRACEFUL, MESH, inMesh, launchNode, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
+import { BIN, GRACEFUL, MESH, inMesh, launchNode, needsRelease, releaseOf, startEngine, startNode } from './cluster.js';
 import { folder, replaceFile } from './files.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
@@ -230,10 +230,8 @@ describe('lists of workers', { concurrency: 4 }, () => {
       /`priority` and `cost` have no effect on routing/);
   });
 
-  const moves = ['0.2.0', '0.4.0'].flatMap((version) =>
-    [[version, `an upgrade from ${version}`, releaseOf(version), BIN], [version, `a downgrade to ${version}`, BIN, releaseOf(version)]]);
-  for (const [version, way, from, to] of moves) {
-    it(`${way} loses no worker and no request`, needsReleases(version), async (t) => {
+  for (const [way, from, to] of [['an upgrade from 0.7.0', releaseOf('0.7.0'), BIN], ['a rollback to 0.7.0', BIN, releaseOf('0.7.0')]]) {
+    it(`${way} loses no worker and no request`, needsRelease('0.7.0'), async (t) => {
       const path = `${folder}/${way}.json`;
       replaceFile(path, fileOf(b));
       const text = `${urls(a, ranked)}discovery_file: ${path}\ndp_aware: true\ndiscovery_settle_secs: 1\n`;
@@ -258,32 +256,4 @@ describe('lists of workers', { concurrency: 4 }, () => {
       assertNeverGone(cluster.all, ...workers);
     });
   }
-
-  it('beside a node of 0.2.0 no mistake of a new node takes a worker, and removals work', needsReleases('0.2.0'), async (t) => {
-    const cluster = await startListers(t, thrice(urls(a, b, other)), [releaseOf('0.2.0'), BIN, BIN]);
-    await cluster.expect([a, b, other]);
-    for (const i of [1, 2]) assert.equal((await cluster.reload(i, urls(b, other))).code, 0);
-    await expectListers(cluster.nodes[1], a, []);
-    await cluster.reload(0, urls(a, other)); // the old node deletes b, which the new ones list
-    await cluster.nodes[0].logged(new RegExp(`worker.gone.*${b.url}\\s[^]*worker.added.*${b.url}\\s`));
-    await cluster.expect([a, b, other]);
-    assertNeverGone(cluster.nodes.slice(1), a, b);
-    await send(cluster.nodes[0], 'DELETE', `/workers/${(await workerAt(cluster.nodes[0], other)).id}`);
-    await cluster.expect([a, b]);
-    for (const i of [1, 2]) await cluster.reload(i, urls(a));
-    await cluster.expect([a]);
-  });
-
-  it('what was added and removed through 0.1.0 outlasts the upgrade', needsReleases('0.1.0'), async (t) => {
-    const cluster = await startListers(t, thrice(urls(a, b)), thrice(releaseOf('0.1.0')));
-    await send(cluster.nodes[0], 'POST', '/workers', { url: other.url });
-    await cluster.expect([a, b, other]);
-    await cluster.restart(0);
-    await expectListers(cluster.nodes[0], b, ['n0']);
-    await send(cluster.nodes[1], 'DELETE', `/workers/${(await workerAt(cluster.nodes[1], b)).id}`);
-    await cluster.nodes[0].logged(/worker.stays_removed/);
-    for (const i of [1, 2]) await cluster.restart(i);
-    await until('the adoption', async () => (await workerAt(cluster.nodes[2], other))?.added_by_operator);
-    await cluster.expect([a, other]);
-  });
 });

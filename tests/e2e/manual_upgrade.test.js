@@ -5,7 +5,7 @@ import { appendFileSync, copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, answerTo, assertWhole, startClients } from './answers.js';
-import { BIN, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
+import { BIN, needsRelease, releaseOf, startEngine, startNode } from './cluster.js';
 import { makeFile, makeFolder, replaceFile } from './files.js';
 import { freePort } from './ports.js';
 import { ENVIRONMENT, run, stop } from './programs.js';
@@ -206,7 +206,7 @@ const upgradeWithoutRing = async (t) => {
     ['they keep all over a restart at once', () => restartAll(cluster)]]);
 };
 
-describe('a cluster of 0.7.0 is upgraded', { concurrency: true, ...needsReleases('0.7.0') }, () => {
+describe('a cluster of 0.7.0 is upgraded', { concurrency: true, ...needsRelease('0.7.0') }, () => {
   test('with keys of clients, tenants and workers, and a key ring', upgradeWithKeys);
   test('as the README has started it', upgradeWithoutRing);
 });

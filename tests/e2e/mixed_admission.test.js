@@ -1,8 +1,8 @@
-// A node of today and one of 0.5.0 together keep an overloaded engine from thrashing. The engine is vLLM with its
+// A node of today and one of 0.7.0 together keep an overloaded engine from thrashing. The engine is vLLM with its
 // default flags, so only the node that polls it sees its misses directly.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { inMesh, needsReleases, releaseOf, startEngine, startReadyNode } from './cluster.js';
+import { inMesh, needsRelease, releaseOf, startEngine, startReadyNode } from './cluster.js';
 import { chat } from './requests.js';
 import { prose } from './sessions.js';
 import { readUntil, until } from './until.js';
@@ -26,14 +26,14 @@ const nextHitRate = async (engine) => {
   return (after.cached_tokens - before.cached_tokens) / (after.prompt_tokens - before.prompt_tokens);
 };
 
-describe('a cluster with a node of 0.5.0 avoids thrashing', { concurrency: true }, () => {
+describe('a cluster with a node of 0.7.0 avoids thrashing', { concurrency: true }, () => {
   for (const poller of ['old', 'new']) {
-    test(`the ${poller} node polls the engine`, needsReleases('0.5.0'), async (t) => {
+    test(`the ${poller} node polls the engine`, needsRelease('0.7.0'), async (t) => {
       const engine = await startEngine(t, '--kind', 'vllm', '--prefill-tps', '20000', '--decode-ms', '20',
         '--capacity-tokens', `${SESSIONS * SESSION_TOKENS / 2}`);
       const flagsOf = (name, seed) =>
         [...inMesh(name, seed), '--worker-urls', engine.url, '--load-monitor-interval', name === poller ? '1' : '10'];
-      const old = await startReadyNode(t, { programs: releaseOf('0.5.0') }, ...flagsOf('old'));
+      const old = await startReadyNode(t, { programs: releaseOf('0.7.0') }, ...flagsOf('old'));
       const nodes = [old, await startReadyNode(t, ...flagsOf('new', old))];
       await awaitMembers(nodes);
       const statuses = Array.from({ length: SESSIONS }, () => []);

@@ -1,15 +1,13 @@
-// A node of 0.6.0 leaves the choice of a data-parallel rank to the engine. So do the others while it is a member, and all
-// share their prefixes by engine.
+// A node of 0.7.0 stops choosing data-parallel ranks if a member does not announce that it chooses them too.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { inMesh, needsReleases, releaseOf, startEngine, startReadyNode } from './cluster.js';
-import { stop } from './programs.js';
+import { inMesh, needsRelease, releaseOf, startEngine, startReadyNode } from './cluster.js';
 import { chat } from './requests.js';
 import { prose } from './sessions.js';
 import { until } from './until.js';
 import { awaitMembers, statsOf } from './views.js';
 
-test('nodes route to ranks only while no node of 0.6.0 is a member', needsReleases('0.6.0'), async (t) => {
+test('nodes of today and of 0.7.0 route to ranks, and share their prefixes', needsRelease('0.7.0'), async (t) => {
   const engine = await startEngine(t, '--kind', 'vllm', '--dp-size', '4');
   const flagsOf = (name, seed) => [...inMesh(name, seed), '--worker-urls', engine.url];
   let session = 0;
@@ -19,9 +17,9 @@ test('nodes route to ranks only while no node of 0.6.0 is a member', needsReleas
   };
   const node = await startReadyNode(t, ...flagsOf('new'));
   assert.ok(await namesRank(node));
-  const old = await startReadyNode(t, { programs: releaseOf('0.6.0') }, ...flagsOf('old', node));
+  const old = await startReadyNode(t, { programs: releaseOf('0.7.0') }, ...flagsOf('old', node));
   await awaitMembers([node, old]);
-  await until('the engine chooses', async () => !(await namesRank(node)));
+  assert.ok(await namesRank(node));
   const content = prose(session, 4000);
   await until('the old node knows the prompt', async () => {
     const response = await fetch(`${old.url}/grapevine/v1/explain`, {
@@ -31,6 +29,5 @@ test('nodes route to ranks only while no node of 0.6.0 is a member', needsReleas
     });
     return (await response.json()).legs[0].depth > 0;
   });
-  assert.equal(await stop(old), 0);
-  await until('the node chooses again', () => namesRank(node));
+  assert.ok(await namesRank(old));
 });

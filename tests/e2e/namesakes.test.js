@@ -1,7 +1,7 @@
 // A node of another cluster that has a member's address and name gets no command or query that is meant for the member.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { BIN, PATIENT_OVERVIEW, needsReleases, releaseOf, startNode } from './cluster.js';
+import { BIN, PATIENT_OVERVIEW, needsRelease, releaseOf, startNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { NAME, startDnsmasq } from './named_cluster.js';
 import { freePort } from './ports.js';
@@ -54,7 +54,7 @@ const STRANGERS = [
 
 describe('a namesake', { concurrency: true }, () => {
   for (const [what, flagsOf, release] of STRANGERS) {
-    it(`with ${what} is left alone by vinectl at the address of a dead node`, release && needsReleases(release), async (t) => {
+    it(`with ${what} is left alone by vinectl at the address of a dead node`, release && needsRelease(release), async (t) => {
       const { a, b, c, at, port, ring } = await startThree(t);
       await stop(c, 'SIGKILL');
       const stranger = await startNode(t, { programs: release ? releaseOf(release) : BIN }, ...at('c'), ...await flagsOf(ring));

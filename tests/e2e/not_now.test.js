@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { describe, test } from 'node:test';
-import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startNode } from './cluster.js';
+import { inMesh, needsRelease, releaseOf, startCluster, startEngine, startNode } from './cluster.js';
 import { STREAM_PATHS, chat, send } from './requests.js';
 import { answerProbe, listen, sendJson } from './servers.js';
 import { until, untilAll } from './until.js';
@@ -228,7 +228,7 @@ describe('calls to engines', { timeout: 300_000 }, () => {
     assert.deepEqual((await Promise.all([named, other])).map(isAborted), [true, false]);
   });
 
-  test('a node of 0.7.0 does not take an abort by id for one of all requests', needsReleases('0.7.0'), async (t) => {
+  test('a node of 0.7.0 does not take an abort by id for one of all requests', needsRelease('0.7.0'), async (t) => {
     const engine = await startEngine(t, ...VLLM);
     const [node] = await start(t, 1, [engine]);
     const old = await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', node), ...KEYS);

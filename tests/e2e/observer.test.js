@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
-import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startMember, startNode, startReadyCluster, userRing } from './cluster.js';
+import { startCluster, startEngine, startMember, startReadyCluster, userRing } from './cluster.js';
 import { makeFolder } from './files.js';
 import { ENVIRONMENT, launch, stop } from './programs.js';
 import { chat } from './requests.js';
@@ -131,9 +131,4 @@ test('an observer without the cluster key is refused, and says so', async (t) =>
   const node = await startMember(t, 'a', null, ...await makeKeyRing());
   await expectFailure(observe(t, node), /^observer: the node has refused the session: 'key: /);
   await expectFailure(observe(t, node, ...await makeKeyRing()), /^observer: the node has refused the session: 'key: /);
-});
-
-test('an observer names a node that has no typed records', needsReleases('0.4.0'), async (t) => {
-  const node = await startNode(t, { programs: releaseOf('0.4.0'), isRingless: true }, ...inMesh('old'));
-  await expectFailure(observe(t, node), /^observer: the node has version '0.4.0' without typed records/);
 });

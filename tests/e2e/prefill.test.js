@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
+import { inMesh, needsRelease, releaseOf, startCluster, startEngine, startMember, startNode } from './cluster.js';
 import { makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { fail } from './requests.js';
@@ -90,13 +90,13 @@ for (const [block, engine] of [[3584, '--kind vllm'], [3584, '--kind vllm --enab
   });
 }
 
-test('a node of 0.5.0 adds partial blocks of newer nodes to the new tokens', needsReleases('0.5.0'), async (t) => {
+test('a node of 0.7.0 reads the causes that a newer node has counted', needsRelease('0.7.0'), async (t) => {
   const { nodes } = await startCounting(t, 1, '--block-tokens 1024');
-  const old = await startNode(t, { programs: releaseOf('0.5.0') }, ...inMesh('old', nodes[0]));
+  const old = await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', nodes[0]));
   await play(nodes, [{ tenant: 'good' }]);
   const [{ models: [own] }, { models: [its] }] = [await prefillAfter(nodes[0], TURNS), await prefillAfter(old, TURNS)];
   assert.ok(own.causes.partial_block > 0);
-  assert.deepEqual([its.causes.new, its.cached_tokens, its.predicted_tokens ?? 0], [own.computed_tokens, own.cached_tokens, 0]);
+  assert.deepEqual([its.causes, its.cached_tokens, its.predicted_tokens ?? 0], [own.causes, own.cached_tokens, 0]);
 });
 
 test('a client that applies the chat template itself is recognised', async (t) => {

@@ -6,7 +6,7 @@ import { createServer as createSecureServer } from 'node:https';
 import { connect, createServer } from 'node:net';
 import { describe, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { GRACEFUL, inMesh, needsReleases, releaseOf, startEngine, startMember, startNode, startNodeFor } from './cluster.js';
+import { GRACEFUL, startEngine, startMember, startNode, startNodeFor } from './cluster.js';
 import { certificateFor, makeFile } from './files.js';
 import { KEY, admin, flagsFor, startProvider, stateOf } from './providers.js';
 import { longChat } from './queues.js';
@@ -15,7 +15,7 @@ import { sendJson, startOwnEngine } from './servers.js';
 import { routes } from './tenancy.js';
 import { control } from './turns.js';
 import { until } from './until.js';
-import { OPERATOR_KEY, awaitWorkers, bearer, read, sharedKey, sumOf } from './views.js';
+import { OPERATOR_KEY, bearer, read, sharedKey, sumOf } from './views.js';
 
 const CHAT = '/v1/chat/completions';
 const BOTH = ['--provider-api', 'p=openai', 'p=anthropic'];
@@ -214,33 +214,6 @@ describe('an error of a provider', { concurrency: 3 }, () => {
     assert.equal((await begin('throttled')).status, 200);
     await begin('last');
     assert.deepEqual(provider.got.map(({ text }) => JSON.parse(text).user), ['rejected', 'throttled', 'throttled', 'last']);
-  });
-
-  test('pauses it in a cluster with a node of 0.3.0, which sends nothing there', needsReleases('0.3.0'), async (t) => {
-    const provider = await startProvider(t);
-    const flags = [...flagsFor(provider.url), '--worker-urls', (await startHome(t)).url];
-    const a = await startMember(t, 'a', null, ...flags);
-    const old = await startNode(t, { programs: releaseOf('0.3.0') }, ...inMesh('old', a));
-    const b = await startMember(t, 'b', old, ...flags);
-    await Promise.all([a, old, b].map((node) => awaitWorkers(node, 1)));
-    assert.equal((await ask(a)).status, 200);
-    provider.answer = error(429);
-    await ask(a);
-    await until('the pause is shared', async () => (await stateOf(b)).state === 'throttled');
-    await ask(old);
-    assert.deepEqual([provider.got.length, (await read(old, 'workers')).workers.length], [2, 1]);
-  });
-
-  test('pauses it for nodes of 0.4.0 and of today, whichever of them got the error', needsReleases('0.4.0'), async (t) => {
-    const provider = Object.assign(await startProvider(t), { answer: error(429) });
-    const flags = [...flagsFor(provider.url), '--provider-model', 'second=p:other'];
-    const today = await startMember(t, 'today', null, ...flags);
-    const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', today), ...flags);
-    for (const [asked, other, model] of [[today, old, 'cloud'], [old, today, 'second']]) {
-      await ask(asked, { model });
-      await until('the pause is shared', async () => (await stateOf(other, model)).state === 'throttled');
-    }
-    assert.equal(provider.got.length, 2);
   });
 
   test('is risked eight times for one request', async (t) => {

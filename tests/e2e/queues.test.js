@@ -4,8 +4,7 @@ import { once } from 'node:events';
 import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import OpenAI from 'openai';
-import { inMesh, needsReleases, releaseOf, startNode } from './cluster.js';
-import { stop } from './programs.js';
+import { inMesh, needsRelease, releaseOf, startNode } from './cluster.js';
 import { hastened, longChat, startStuckCluster } from './queues.js';
 import { until } from './until.js';
 import { awaitMetric, metricsOf, overviewWhen, read } from './views.js';
@@ -169,49 +168,25 @@ describe('requests that wait', { concurrency: true }, () => {
     });
   }
 
-  for (const version of ['0.3.0', '0.4.0']) {
-    test(`are in one order with those at a node of ${version}`, needsReleases(version), async (t) => {
-      const { engine, nodes: [a], send, blocker, awaitWaiting } = await startStuckCluster(t, 1);
-      const old = await startNode(t, { programs: releaseOf(version) }, ...inMesh('old', a), '--worker-urls', engine.url);
-      await until('the old node knows the busy engine', async () =>
-        (await read(old, 'workers')).workers.some(({ in_flight, horizon_ms }) => in_flight === 1 && horizon_ms >= 0));
-      const requests = [blocker];
-      for (const node of [a, old, a]) {
-        requests.push(send(node));
-        await awaitWaiting(requests.length - 1);
-        await until('the old node counts it', async () => (await read(old, 'queues')).waiting === requests.length - 1);
-        await setTimeout(300); // requests that arrive together have no order
-      }
-      // Two nodes may take the same room, but no request may pass an earlier one.
-      for (let left = 3; left > 0;) {
-        requests.slice(0, requests.length - left).forEach((one) => one.destroy());
-        const waiting = await whenFewerWait([a, old], left);
-        left = sum(waiting);
-        assert.deepEqual(waiting, [[0, 0], [1, 0], [1, 1]][left]);
-      }
-      for (const node of [a, old]) assert.doesNotMatch(await metricsOf(node), /malformed\S* [1-9]/);
-    });
-  }
-
-  test('go at once while a node of 0.2.0 is a member', needsReleases('0.2.0'), async (t) => {
-    const { engine, nodes: [a, b], send, awaitWaiting } = await startStuckCluster(t, 2);
-    const awaitState = (wanted) => until(`admission is ${wanted}`, async () =>
-      (await Promise.all([a, b].map((node) => read(node, 'queues')))).every(({ state }) => state === wanted));
-    const awaitInFlight = (count) => until(`${count} at the engine`, async () => (await read(a, 'status')).in_flight === count);
-    send(a);
-    await awaitWaiting(1);
-    const old = await startNode(t, { programs: releaseOf('0.2.0') }, ...inMesh('old', a), '--worker-urls', engine.url);
-    await awaitState('suspended');
-    await awaitInFlight(1);
-    send(a);
-    await awaitInFlight(2);
-    assert.match((await vinectlAt(a, 'top')).out, /Admission control is suspended/);
-    // It was sent notices until then.
-    assert.match(await metricsOf(old), /malformed\S* 0\n/);
-
-    await stop(old);
-    await awaitState('on');
-    send(a);
-    await awaitWaiting(1);
+  test('are in one order with those at a node of 0.7.0', needsRelease('0.7.0'), async (t) => {
+    const { engine, nodes: [a], send, blocker, awaitWaiting } = await startStuckCluster(t, 1);
+    const old = await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', a), '--worker-urls', engine.url);
+    await until('the old node knows the busy engine', async () =>
+      (await read(old, 'workers')).workers.some(({ in_flight, horizon_ms }) => in_flight === 1 && horizon_ms >= 0));
+    const requests = [blocker];
+    for (const node of [a, old, a]) {
+      requests.push(send(node));
+      await awaitWaiting(requests.length - 1);
+      await until('the old node counts it', async () => (await read(old, 'queues')).waiting === requests.length - 1);
+      await setTimeout(300); // requests that arrive together have no order
+    }
+    // Two nodes may take the same room, but no request may pass an earlier one.
+    for (let left = 3; left > 0;) {
+      requests.slice(0, requests.length - left).forEach((one) => one.destroy());
+      const waiting = await whenFewerWait([a, old], left);
+      left = sum(waiting);
+      assert.deepEqual(waiting, [[0, 0], [1, 0], [1, 1]][left]);
+    }
+    for (const node of [a, old]) assert.doesNotMatch(await metricsOf(node), /malformed\S* [1-9]/);
   });
 });

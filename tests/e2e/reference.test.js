@@ -84,24 +84,20 @@ test('the errors of a node are in the page, with their status and type, under bo
     ['/grapevine/v1/status?node=other'], ['/workers', post('[]')], ['/workers/00000000-0000-0000-0000-000000000000'],
     ['/grapevine/v1/models', post('{"name": "a", "targets": [{"model": "absent"}]}')]];
   const engine = await startEngine(t);
-  for (const version of ['0.2', '0.1']) {
-    const node = await startVerbose(t, `errors-${version}`, '--worker-urls', engine.url, ...sharedKey('sesame'),
-      '--max-payload-size', '2048', '--error-codes', version);
-    await node.saw('node.ready');
-    const seen = new Set();
-    for (const [path, { headers, ...request } = {}] of requests) {
-      const response = await fetch(node.url + path, { ...request, headers: { ...bearer('sesame'), ...headers } });
-      const body = await response.json();
-      const { code, type } = body.code ? body : body.error ?? assert.fail(`${path} succeeds`);
-      const row = errors.find((candidate) => quoted(candidate[1]).at(version === '0.1' ? -1 : 0) === code &&
-        candidate.length === (type ? 5 : 4));
-      assert.ok(row, `${code} is not in its page`);
-      assert.ok(row[0].includes(response.status), `${code} has the status ${response.status}`);
-      if (type) assert.equal(row[2], `\`${type}\``, code);
-      seen.add(code);
-    }
-    assert.equal(seen.size, requests.length, `each request has its own error: ${[...seen]}`);
+  const node = await startVerbose(t, 'errors', '--worker-urls', engine.url, ...sharedKey('sesame'), '--max-payload-size', '2048');
+  await node.saw('node.ready');
+  const seen = new Set();
+  for (const [path, { headers, ...request } = {}] of requests) {
+    const response = await fetch(node.url + path, { ...request, headers: { ...bearer('sesame'), ...headers } });
+    const body = await response.json();
+    const { code, type } = body.code ? body : body.error ?? assert.fail(`${path} succeeds`);
+    const row = errors.find((candidate) => quoted(candidate[1])[0] === code && candidate.length === (type ? 5 : 4));
+    assert.ok(row, `${code} is not in its page`);
+    assert.ok(row[0].includes(response.status), `${code} has the status ${response.status}`);
+    if (type) assert.equal(row[2], `\`${type}\``, code);
+    seen.add(code);
   }
+  assert.equal(seen.size, requests.length, `each request has its own error: ${[...seen]}`);
 });
 
 // What `tools/reference --check` says of a copy of the tree in which `edits` (by file) have changed the text.

@@ -3,8 +3,8 @@
 //
 // The names of the nodes decide who is whose neighbour. Here one new node has only old neighbours, and one old node only
 // new ones, so whatever these two tell or hear has passed a relay of the other kind.
-import { describe, test } from 'node:test';
-import { inMesh, needsReleases, startEngine, startNode } from './cluster.js';
+import { test } from 'node:test';
+import { inMesh, needsRelease, startEngine, startNode } from './cluster.js';
 import { KEY } from './releases.js';
 import { TODAY, awaitServing, beginReports, expectQuiet, expectRecords, flagsOf, prepareState, programsOf, runStages,
   writeRecords } from './shared_state.js';
@@ -18,14 +18,13 @@ const ROUNDS = 4;
 
 const nameOf = (number) => `node-${number}`;
 
-// `unreachable` are the kinds that `releases` do not relay, as docs/deploy/upgrades.md says.
-const relay = async (t, releases, unreachable) => {
+const relay = async (t, release) => {
   const [state, engine] = await Promise.all([prepareState(t, ROUNDS), startEngine(t, '--speed', '0')]);
   const nodes = [];
   const members = () => nodes.filter(Boolean);
   const start = async (number, version, seed) => {
     const node = await startNode(t, { ...SHARING, programs: programsOf(version) }, ...inMesh(nameOf(number), seed), '--api-key', KEY,
-      '--worker-urls', engine.url, ...flagsOf(state, version));
+      '--worker-urls', engine.url, ...flagsOf(state));
     nodes[number] = await awaitServing(node, version);
   };
   // Sessions that nobody needs are closed after some seconds.
@@ -47,7 +46,7 @@ const relay = async (t, releases, unreachable) => {
   // They start one after the other, since a crowd that joins at once costs more CPU time.
   for (let number = 0; number < COUNT; number++) {
     const place = AMONG_OLD.neighbours.indexOf(number);
-    if (number !== AMONG_OLD.number && number !== AMONG_NEW.number) await start(number, place < 0 ? TODAY : releases[place % 2], nodes[0]);
+    if (number !== AMONG_OLD.number && number !== AMONG_NEW.number) await start(number, place < 0 ? TODAY : release, nodes[0]);
   }
   await awaitMembers(members());
   await Promise.all(members().map((node) => node.logged(/mesh.relays/)));
@@ -58,8 +57,7 @@ const relay = async (t, releases, unreachable) => {
       await write(old);
       await write(today);
       const expectReports = await beginReports(state, today);
-      await Promise.all([start(AMONG_OLD.number, TODAY, old), start(AMONG_NEW.number, releases[0], today)]);
-      nodes[AMONG_OLD.number].unreachable = unreachable;
+      await Promise.all([start(AMONG_OLD.number, TODAY, old), start(AMONG_NEW.number, release, today)]);
       await awaitMembers(members());
       await Promise.all([AMONG_OLD, AMONG_NEW].map(awaitNeighbours));
       await expectReports(members(), readers());
@@ -70,7 +68,4 @@ const relay = async (t, releases, unreachable) => {
     ['the mesh becomes quiet', () => expectQuiet(members())]]);
 };
 
-describe('a mesh of 36 nodes', () => {
-  test('with relays of 0.4.0 and 0.3.0', needsReleases('0.4.0', '0.3.0'), (t) => relay(t, ['0.4.0', '0.3.0'], []));
-  test('with relays of 0.2.0 and 0.1.0', needsReleases('0.2.0', '0.1.0'), (t) => relay(t, ['0.2.0', '0.1.0'], ['rule']));
-});
+test('a mesh of 36 nodes with relays of 0.7.0', needsRelease('0.7.0'), (t) => relay(t, '0.7.0'));

@@ -108,7 +108,7 @@ export const possibleRoutes = (folder) => {
 
 // Those of the routes that the node does not refuse. The requests name nothing that exists, and so change nothing.
 export const servedRoutes = async (node, routes) => {
-  const refusals = ['unknown_path', 'unknown_url', 'method_not_allowed', 'closed_path'];
+  const refusals = ['unknown_url', 'method_not_allowed', 'closed_path'];
   const served = await Promise.all([...routes].map(async (route) => {
     const [method, port, path] = route.split(' ');
     const answer = await ask(node[port], method, path.replace(/\{\w+\}/, NO_ID), method.startsWith('P') ? '{}' : undefined);
@@ -144,9 +144,8 @@ export const readFields = async (node, routes) => {
   return new Set(fields.filter((field) => !field.includes(`.${MOST_WAIT}`)));
 };
 
-// Of a node at which one request runs and two are queued. The first releases do not report that.
+// Of a node at which one request runs and two are queued.
 export const queueFields = async (t, folder, engine) => {
-  if (!programText(folder).includes(`${MOST_WAIT}\0`)) return new Set();
   const { node, stream } = await startBusyNode(t, folder, engine, '--queue-size', '2', '--queue-timeout-secs', '3600');
   const queued = Promise.allSettled([1, 2].map(() => ask(node.url, 'POST', '/v1/chat/completions', CHAT)));
   let shown;
@@ -187,7 +186,7 @@ export const changeFields = async (node, engine) => {
 };
 
 // A conversation changes its system prompt, so that the overview names a cause of recomputed tokens. Otherwise it has one
-// only by chance, when another test has flushed the engine's cache. The first releases have no such report.
+// only by chance, when another test has flushed the engine's cache.
 export const causeWaste = async (node) => {
   const messages = [{ role: 'user', content: `${node.url} ${'grape '.repeat(1000)}` }];
   await until('the overview names a cause', async () => {
@@ -195,34 +194,34 @@ export const causeWaste = async (node) => {
     await ask(node.url, 'POST', '/v1/chat/completions', JSON.stringify({ model: 'mock-model', max_tokens: 2, messages: [system, ...messages] }));
     messages.push({ role: 'assistant', content: 'Yes.' }, { role: 'user', content: 'Go on.' });
     const answer = await ask(node.metrics, 'GET', '/grapevine/v1/overview');
-    const report = answer.status === 404 ? undefined : JSON.parse(answer.text).prefill;
-    return report === undefined || [report.models, report.senders].every((rows) => rows.some((row) => row.cause !== null));
+    const report = JSON.parse(answer.text).prefill;
+    return [report.models, report.senders].every((rows) => rows.some((row) => row.cause !== null));
   });
 };
 
 // A request that has no response until it is destroyed, so that the reports count one that waits. Otherwise they do only
-// by chance, when the node has sampled its requests while one was open. The first releases have no such report.
+// by chance, when the node has sampled its requests while one was open.
 export const causeWait = async (node) => {
   const body = { model: 'mock-model', prompt: 'a', max_tokens: 100000, ignore_eos: true };
   const waiting = request(`${node.url}/v1/completions`, { method: 'POST', headers: { authorization: `Bearer ${KEY}` } });
   waiting.on('error', () => {}).end(JSON.stringify(body));
   await until('the report counts a request that waits', async () => {
     const answer = await ask(node.metrics, 'GET', '/grapevine/v1/report');
-    const waits = answer.status === 404 ? undefined : JSON.parse(answer.text).waits;
-    return waits === undefined || waits['mock-model']?.whole?.longest_ms > 0;
+    const waits = JSON.parse(answer.text).waits;
+    return waits['mock-model']?.whole?.longest_ms > 0;
   });
   return waiting;
 };
 
 // A worker fails and is removed, so that the overview has an event. Otherwise it has one only by chance, when the
-// node has looked at a worker just as it drained. The first releases have no list of events.
+// node has looked at a worker just as it drained.
 export const causeEvent = async (t, node) => {
   const engine = await startEngine(t);
   const worker = await addWorker(node, engine);
   await stop(engine, 'SIGKILL');
   await until('the overview has an event', async () => {
     const answer = await ask(node.metrics, 'GET', '/grapevine/v1/overview');
-    return answer.status === 404 || JSON.parse(answer.text).events?.length !== 0;
+    return JSON.parse(answer.text).events.length > 0;
   });
   await ask(node.url, 'DELETE', worker.path);
   await awaitGone(node, worker);
@@ -302,8 +301,8 @@ export const errors = async (node) => {
 };
 
 // Of a node that serves one request at a time and lets one wait. Its engine does not end the first one.
-export const admissionErrors = async (t, folder, engine, ...flags) => {
-  const { node, stream } = await startBusyNode(t, folder, engine, '--queue-size', '1', '--queue-timeout-secs', '200ms', ...flags);
+export const admissionErrors = async (t, folder, engine) => {
+  const { node, stream } = await startBusyNode(t, folder, engine, '--queue-size', '1', '--queue-timeout-secs', '200ms');
   const seen = new Map();
   await until('one request has timed out in the queue and one has found it full', async () => {
     for (const answer of await Promise.all([1, 2].map(() => ask(node.url, 'POST', '/v1/chat/completions', CHAT)))) {

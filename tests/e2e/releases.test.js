@@ -1,24 +1,13 @@
-// Whatever an earlier release offered, today's programs offer too. Only exceptions are listed here: each release
+// Whatever 0.7.0 offered, today's programs offer too. Only exceptions are listed here: the release
 // is asked what it has (releases.js), so every name that is removed or changed fails.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { BIN, needsReleases, releaseOf, startEngine } from './cluster.js';
+import { BIN, needsRelease, releaseOf, startEngine } from './cluster.js';
 import { makeFile } from './files.js';
 import { freePort } from './ports.js';
 import { run } from './programs.js';
 import * as offered from './releases.js';
-
-// `own`: the release refuses paths that it does not know. `asIt`: today's router has the error codes of the release.
-const RELEASES = [
-  { version: '0.1.0', own: [], asIt: ['--error-codes', '0.1'] },
-  { version: '0.2.0', own: ['--forward-paths', 'known'], asIt: [] },
-  { version: '0.3.0', own: ['--forward-paths', 'known'], asIt: [] },
-  { version: '0.4.0', own: ['--forward-paths', 'known'], asIt: [] },
-  { version: '0.5.0', own: ['--forward-paths', 'known'], asIt: [] },
-  { version: '0.6.0', own: ['--forward-paths', 'known'], asIt: [] },
-  { version: '0.7.0', own: ['--forward-paths', 'known'], asIt: [] },
-];
 
 // `least` guards against a way of asking that finds nothing. Some fields appear a while after the start, so `askToday`
 // is repeated until it has them.
@@ -35,20 +24,23 @@ const assertKept = async (old, least, askToday, seconds = 0) => {
   assert.deepEqual(gone, []);
 };
 
-const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
+const compare = async (t, version, [engine, spare], keyFile) => {
   const release = releaseOf(version);
-  const flags = ['--worker-urls', engine.url];
+  const flags = ['--worker-urls', engine.url, '--forward-paths', 'known'];
   const [old, node, oldAdmission, admission] = await Promise.all([
-    offered.startServingPair(t, release, ...flags, ...own),
-    offered.startServingPair(t, BIN, ...flags, '--forward-paths', 'known', ...asIt),
+    offered.startServingPair(t, release, ...flags),
+    offered.startServingPair(t, BIN, ...flags),
     offered.admissionErrors(t, release, spare),
-    offered.admissionErrors(t, BIN, spare, ...asIt)]);
+    offered.admissionErrors(t, BIN, spare)]);
   const routes = await offered.servedRoutes(old, offered.possibleRoutes(release));
-  routes.delete('GET url /v1/videos'); // closed on purpose: it lists the videos of all clients
   const commands = await offered.vinectlWords(release);
 
-  await t.test(`the flags, file keys and variables of ${version} are kept`, async () =>
-    assertKept(await offered.options(release), 300, () => offered.options(BIN)));
+  await t.test(`the flags, file keys and variables of ${version} are kept`, async () => {
+    const options = await offered.options(release);
+    // The changelog has the step for this option.
+    ['--error-codes', 'error_codes', 'GRAPEVINE_ERROR_CODES'].forEach((name) => options.delete(name));
+    await assertKept(options, 300, () => offered.options(BIN));
+  });
 
   await t.test(`the commands, flags and variables of vinectl ${version} are kept`, () =>
     assertKept(commands, 35, () => offered.vinectlWords(BIN)));
@@ -73,21 +65,22 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     await assertKept(await offered.changeFields(old, spare), 20, () => offered.changeFields(node, spare));
     await Promise.all([old, node].map(offered.causeWaste));
     for (const waiting of await Promise.all([old, node].map(offered.causeWait))) fields.after(() => waiting.destroy());
-    const oldFields = await offered.readFields(old, routes);
+    // These causes of failures now have the codes that clients get, as the changelog says.
+    const renamed = (field) => field.replace('.json_parse_error', '.invalid_json').replace('.invalid_field', '.invalid_type');
+    const oldFields = new Set([...await offered.readFields(old, routes)].map(renamed));
     oldFields.delete('GET metrics /grapevine/v1/openapi.json.paths./health_generate.get.security[].key'); // This probe reads no key now.
     for (const field of oldFields) {
       // The schema of this member has moved into "anyOf", since it now takes a list as well as a string.
       if (/queues\/abort\.post\.requestBody.*\.rid\.(type|minLength)/.test(field)) oldFields.delete(field);
     }
     await assertKept(oldFields, 400, async () => {
-      // A report omits figures that are zero lately, and the test of another release may have flushed the engine's cache.
+      // A report omits figures that are zero lately.
       await offered.awaitAnswer(node);
       return offered.readFields(node, routes);
     }, 60);
     await assertKept(await offered.vinectlFields(release, old, keyFile, commands), 200,
       () => offered.vinectlFields(BIN, node, keyFile, commands), 60);
-    await assertKept(await offered.queueFields(t, release, spare), version < '0.5.0' ? 0 : 6,
-      () => offered.queueFields(t, BIN, spare));
+    await assertKept(await offered.queueFields(t, release, spare), 6, () => offered.queueFields(t, BIN, spare));
   });
 
   await t.test(`the metrics of ${version} are kept`, async () =>
@@ -97,16 +90,14 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     const program = offered.programText(BIN);
     const inProgram = () => ({ has: (name) => program.includes(`${name}\0`) });
     const events = offered.logEvents(release);
-    events.delete('worker.undeleted'); // 0.2.0 has already lost the step whose failure this reported
     events.delete('metrics.open'); // Metrics that name tenants with keys are never open now.
     await assertKept(events, 60, inProgram);
     await assertKept(offered.counterNames(release), 30, inProgram);
   });
 };
 
-test('what earlier releases offered is kept', { concurrency: 2 }, async (t) => {
+test('what 0.7.0 offered is kept', needsRelease('0.7.0'), async (t) => {
   const engines = await Promise.all([1, 2].map(() => startEngine(t, '--decode-ms', '10', '--output-tokens-max', '100000')));
   await offered.startEndless(engines[0].url); // some fields are there only while an engine has load
-  await Promise.all(RELEASES.map((release) =>
-    t.test(release.version, { ...needsReleases(release.version), concurrency: 1 }, (one) => compare(one, release, engines, makeFile(offered.KEY)))));
+  await compare(t, '0.7.0', engines, makeFile(offered.KEY));
 });

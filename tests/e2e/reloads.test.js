@@ -39,7 +39,6 @@ const limitsOf = (count) => makeFile(`default_policy: {tokens_per_minute: 100000
 // By option: its new value, and the rest of the file, with the option's former value if that is not the default. A
 // switch or a number needs no row.
 const CHANGES = {
-  error_codes: ['0.1'],
   request_id_headers: [['x-own-id']],
   worker_urls: [[ranks.url, mirror, ...other.urls], WITH_OTHER],
   worker_api_key: ['engine-key'],

@@ -1,6 +1,6 @@
 // A rolling restart of three routers under the load of sdk_load.js loses no request.
 //
-// With GV_RELEASES, the folder that tools/build-releases fills, a cluster of each earlier release is replaced node by
+// With GV_RELEASES, the folder that tools/build-releases fills, a cluster of 0.7.0 is replaced node by
 // node, too, and today's routers are started on the state directories that it has written. The gate sets it.
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { BIN, needsReleases, releaseOf, startNode } from './cluster.js';
+import { BIN, needsRelease, releaseOf, startNode } from './cluster.js';
 import { run, stop } from './programs.js';
 import { KEY, ask } from './releases.js';
 import { NODES, awaitThree, prepare, startInPlace, startSeeded, vinectl } from './restarts.js';
@@ -26,16 +26,14 @@ const start = (cluster, programs, i) => startSeeded(cluster, programs, i, '--dra
 const get = async (node, path) => JSON.parse((await ask(node.url, 'GET', path)).text);
 
 // Replaces all nodes by today's while clients ask, and goes on until `wanted` requests were answered.
-const roll = async (t, cluster, nodes, { wanted, mustBeTakenOut }) => {
+const roll = async (t, cluster, nodes, wanted) => {
   const load = startSdkLoad(t, { urls: nodes.map(({ url }) => url), key: KEY, perSecond: wanted / (NODES.length * SETTLE_SECS) });
   for (const i of NODES) {
     const before = await readUntil(load.progress, ({ answers }) => answers >= WARM_UP_ANSWERS, 300);
-    if (mustBeTakenOut) await load.avoid([i]);
     const client = clientOf(nodes[i].url, KEY);
     const long = await client.chat.completions.create(chatOf(i, 1000, true)); // under way at the signal
     const [code] = await Promise.all([stop(nodes[i]), readWhole(long, 1000)]);
     assert.equal(code, 0);
-    await load.avoid([]);
     nodes[i] = await start(cluster, BIN, i);
     await awaitThree(cluster, BIN);
     await readUntil(load.progress, ({ answers, errors }) => errors.length > 0 || answers >= before.answers + wanted / 3, 300);
@@ -87,7 +85,7 @@ const startFromDisk = async (cluster, programs, state, nodes) => {
   return started;
 };
 
-const upgrade = async (t, { version, savesWorkers, savesRules, ...load }) => {
+const upgrade = async (t, version) => {
   const release = releaseOf(version);
   const cluster = await prepare(t, release);
   const identities = (state) => NODES.map((i) => readFileSync(`${cluster.folder}/${state}/${i}/node.key`, 'latin1'));
@@ -96,17 +94,14 @@ const upgrade = async (t, { version, savesWorkers, savesRules, ...load }) => {
   const key = await operate(cluster, release, nodes);
   await awaitAdded(cluster, nodes);
   await awaitSaved(cluster, 'mesh.state', /(^member .*\n){2}/m);
-  if (savesWorkers) await awaitSaved(cluster, 'workers.json', /r7/);
-  if (savesRules) {
-    await vinectl(cluster, release, 'models', 'alias', 'coder', 'mock-model');
-    await awaitSaved(cluster, 'models.json', /coder/);
-  }
+  await awaitSaved(cluster, 'workers.json', /r7/);
+  await vinectl(cluster, release, 'models', 'alias', 'coder', 'mock-model');
+  await awaitSaved(cluster, 'models.json', /coder/);
   const isWhole = (path) => !path.endsWith('.new'); // a node writes such a file, and then renames it
   cpSync(`${cluster.folder}/state`, `${cluster.folder}/old`, { recursive: true, filter: isWhole });
   const before = identities('state');
 
-  await t.test(`no request of the SDK is lost in a rolling upgrade from ${version}`, (one) =>
-    roll(one, cluster, nodes, load));
+  await t.test(`no request of the SDK is lost in a rolling upgrade from ${version}`, (one) => roll(one, cluster, nodes, 3000));
 
   await t.test(`the added worker, the setting and the keys of ${version} outlast that upgrade`, async () => {
     await awaitAdded(cluster, nodes);
@@ -117,14 +112,14 @@ const upgrade = async (t, { version, savesWorkers, savesRules, ...load }) => {
 
   await awaitSaved(cluster, 'mesh.state', /(^member .*\n){2}/m);
   await awaitSaved(cluster, 'workers.json', /r7/);
-  for (const [name, programs, state, hasWorker] of [
-    [`the state directories that ${version} has written open whole`, BIN, 'old', savesWorkers],
-    [`a cluster that was upgraded from ${version} starts from its disks`, BIN, 'state', true],
-    [`${version} opens today's state directories`, release, 'state', savesWorkers]]) {
+  for (const [name, programs, state] of [
+    [`the state directories that ${version} has written open whole`, BIN, 'old'],
+    [`a cluster that was upgraded from ${version} starts from its disks`, BIN, 'state'],
+    [`${version} opens today's state directories`, release, 'state']]) {
     await t.test(name, async () => {
       nodes = await startFromDisk(cluster, programs, state, nodes);
-      if (hasWorker) await awaitAdded(cluster, nodes);
-      if (savesRules) await awaitAlias(nodes);
+      await awaitAdded(cluster, nodes);
+      await awaitAlias(nodes);
       await assertKey(nodes, key);
       assert.deepEqual(identities(state), before);
     });
@@ -151,20 +146,7 @@ test('by default a node drains for as long as the SDKs keep an idle connection',
 test('no request of the SDK is lost in a rolling restart', async (t) => {
   const cluster = await prepare(t, BIN);
   const nodes = await Promise.all(NODES.map((i) => start(cluster, BIN, i)));
-  await roll(t, cluster, nodes, { wanted: 1500 });
+  await roll(t, cluster, nodes, 1500);
 });
 
-const RELEASES = [
-  // When 0.1.0 drains, it closes any connection that was idle for a second, even a new one whose client is merely slow.
-  // So the node is taken out of the rotation first, as docs/deploy/upgrades.md demands.
-  { version: '0.1.0', savesWorkers: false, wanted: 12000, mustBeTakenOut: true },
-  { version: '0.2.0', savesWorkers: true, wanted: 3000 },
-  { version: '0.3.0', savesWorkers: true, savesRules: true, wanted: 3000 },
-  { version: '0.4.0', savesWorkers: true, savesRules: true, wanted: 3000 },
-  { version: '0.5.0', savesWorkers: true, savesRules: true, wanted: 3000 },
-  { version: '0.6.0', savesWorkers: true, savesRules: true, wanted: 3000 },
-  { version: '0.7.0', savesWorkers: true, savesRules: true, wanted: 3000 },
-];
-
-test('upgrades', { concurrency: 2 }, (all) =>
-  Promise.all(RELEASES.map((release) => all.test(release.version, { ...needsReleases(release.version), concurrency: 1 }, (t) => upgrade(t, release)))));
+test('an upgrade from 0.7.0', needsRelease('0.7.0'), (t) => upgrade(t, '0.7.0'));

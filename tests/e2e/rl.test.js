@@ -5,8 +5,9 @@ import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inMesh, needsReleases, releaseOf, startCluster, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { inMesh, startCluster, startEngine, startNode, startReadyCluster } from './cluster.js';
 import { stop } from './programs.js';
+import { listen } from './servers.js';
 import { until, untilAll } from './until.js';
 import { OPERATOR_KEY, awaitMembers, awaitWorkers, bearer, overviewWhen, read, statsOf, sumOf, workersOf } from './views.js';
 
@@ -216,16 +217,16 @@ describe('RL frameworks', { concurrency: true, timeout: 600_000 }, () => {
     assert.deepEqual(await reasonsOf([rollout]), ['abort']);
   });
 
-  test('an abort names the node of an older version that it could not reach, and still reaches the engines', needsReleases('0.4.0'), async (t) => {
+  test('an abort names the node that it could not reach, and still reaches the engines', async (t) => {
     const engine = await startEngine(t, ...SLOW);
     const [a] = await startReadyCluster(t, 1, ['--worker-urls', engine.url]);
-    const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', a));
-    await awaitMembers([a, old]);
+    const b = await startNode(t, ...inMesh('b', a), '--advertise-url', await listen(t, (_, response) => response.writeHead(404).end()));
+    await awaitMembers([a, b]);
     const rollout = rollOut(a, LONG);
     await until('it runs', async () => await inEngines([engine]) === 1);
     const { status, json } = await call(a, 'POST', '/abort_request', { abort_all: true });
-    assert.deepEqual([status, json.nodes, json.failed_nodes[0].node], [206, ['a'], 'old']);
-    assert.match(json.failed_nodes[0].error, /its version/);
+    assert.deepEqual([status, json.nodes, json.failed_nodes[0].node], [206, ['a'], 'b']);
+    assert.match(json.failed_nodes[0].error, /404/);
     assert.deepEqual(await reasonsOf([rollout]), ['abort']);
   });
 

@@ -1,11 +1,11 @@
-// An upgrade from each earlier release and the rollback to it lose no request, and nothing of shared_state.js that the
-// release knows. At every stage that is written at old nodes and at new ones, and read at both.
+// An upgrade from 0.7.0 and the rollback to it lose no request, and nothing of shared_state.js.
+// At every stage that is written at old nodes and at new ones, and read at both.
 import assert from 'node:assert/strict';
 import { cpSync, mkdirSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KINDS, assertWhole, startClients } from './answers.js';
-import { inMesh, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
+import { inMesh, needsRelease, releaseOf, startEngine, startNode } from './cluster.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
 import { KEY, startEndless } from './releases.js';
@@ -20,25 +20,21 @@ const LATE = NODES.length; // the number of the node that joins late
 const ROUNDS = 15; // one before the upgrade, two for each replacement, and one after each full stop
 
 const start = async (cluster, version, i, ...flags) => awaitServing(
-  await launchInPlace(cluster, programsOf(version), i, 'state', ...flagsOf(cluster.state, version), ...seedsOf(cluster, i), ...flags), version);
+  await launchInPlace(cluster, programsOf(version), i, 'state', ...flagsOf(cluster.state), ...seedsOf(cluster, i), ...flags), version);
 
 const startAll = async (cluster, version) => {
   cluster.nodes = await Promise.all(NODES.map((i) => start(cluster, version, i)));
   await awaitMembers(cluster.nodes);
 };
 
-// Runs `work` while clients ask in all APIs of the release. `load.among` are the nodes that they use.
+// Runs `work` while clients ask in all APIs. `load.among` are the nodes that they use.
 const underLoad = async (cluster, work) => {
-  const kinds = KINDS.filter(({ path }) => cluster.release !== '0.1.0' || path.endsWith('completions'));
-  const load = { among: NODES, running: new Set() };
+  const load = { among: NODES };
   const clients = startClients(2, async (number) => {
-    const { among } = load;
-    // The first round has set the alias, if the release knows rules.
-    const model = cluster.release >= '0.3.0' && number % 3 === 0 ? 'alias-0' : 'mock-model';
-    const asked = { ...kinds[number % kinds.length], model, prompt: prose(`${cluster.answers++}`, 2000), headers: bearer(KEY) };
-    const answer = answerOfAny(cluster, number, asked, among);
-    load.running.add(answer);
-    assertWhole(await answer.finally(() => load.running.delete(answer)));
+    // The first round has set the alias.
+    const model = number % 3 === 0 ? 'alias-0' : 'mock-model';
+    const asked = { ...KINDS[number % KINDS.length], model, prompt: prose(`${cluster.answers++}`, 2000), headers: bearer(KEY) };
+    assertWhole(await answerOfAny(cluster, number, asked, load.among));
     await sleep(200);
   });
   await work(load).finally(clients.end);
@@ -50,17 +46,10 @@ const replace = async (cluster, i, version) => {
   const { state, nodes } = cluster;
   const stayer = nodes[(i + 1) % NODES.length];
   await underLoad(cluster, async (load) => {
-    const rest = NODES.filter((other) => other !== i);
-    // A node of 0.1.0 closes connections that are merely slow when it drains. When it starts, it refuses the client
-    // whose SYN its predecessor has dropped. So docs/deploy/upgrades.md takes the node out first.
-    if ([nodes[i].version, version].includes('0.1.0')) {
-      load.among = rest;
-      await Promise.allSettled(load.running);
-    }
     await assertNoFaults([nodes[i]]);
     assert.equal(await stop(nodes[i]), 0);
     // As a load balancer does, the clients use the next node at these ports only when it is ready.
-    load.among = rest;
+    load.among = NODES.filter((other) => other !== i);
     await writeRecords(state, stayer);
     const expectReports = await beginReports(state, stayer);
     nodes[i] = await start(cluster, version, i);
@@ -80,7 +69,7 @@ const joinLate = async (cluster, version) => {
   mkdirSync(`${folder}/state/${LATE}`);
   cpSync(`${folder}/mesh.keys`, `${folder}/state/${LATE}/mesh.keys`);
   ports.push({ http: await freePort(), mesh: await freePort(), metrics: await freePort() });
-  if (version !== '0.1.0') await writeLongLists(state, nodes[0], 1);
+  await writeLongLists(state, nodes[0], 1);
   const expectReports = await beginReports(state, nodes[0]);
   const late = await start(cluster, version, LATE, '--drain-settle-secs', '0');
   await expectReports([...nodes, late]);
@@ -91,9 +80,8 @@ const joinLate = async (cluster, version) => {
 
 const restartAll = async (cluster, version) => {
   await assertNoFaults(cluster.nodes);
-  // The last node of 0.1.0 aborts while it leaves, if a tenant has a rate limit. That release saves no records anyway.
-  await Promise.all(cluster.nodes.map(async (node) => (node.version === '0.1.0' ? stop(node, 'SIGKILL') : assert.equal(await stop(node), 0))));
-  forgetUnsaved(cluster.state, cluster.release);
+  await Promise.all(cluster.nodes.map(async (node) => assert.equal(await stop(node), 0)));
+  forgetUnsaved(cluster.state);
   await startAll(cluster, version);
   await expectRecords(cluster.state, cluster.nodes);
   await writeRecords(cluster.state, cluster.nodes[0]);
@@ -102,9 +90,9 @@ const restartAll = async (cluster, version) => {
 };
 
 const rollBothWays = async (t, release) => {
-  const cluster = { ...await prepare(t, releaseOf(release)), release, answers: 0, state: await prepareState(t, ROUNDS) };
+  const cluster = { ...await prepare(t, releaseOf(release)), answers: 0, state: await prepareState(t, ROUNDS) };
   await startAll(cluster, release);
-  if (release !== '0.1.0') await writeLongLists(cluster.state, cluster.nodes[1], 0);
+  await writeLongLists(cluster.state, cluster.nodes[1], 0);
   await writeRecords(cluster.state, cluster.nodes[0]);
   await expectRecords(cluster.state, cluster.nodes);
 
@@ -130,10 +118,7 @@ const shareEngineReport = async (t, poller, listener) => {
   await readUntil(report, ({ running, waiting, foreign, asked_by }) => `${[running, waiting, foreign, asked_by]}` === '2,1,3,another node');
 };
 
-describe('old and new nodes', { concurrency: true }, () => {
-  for (const release of ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0']) {
-    test(`lose nothing in an upgrade from ${release} and a rollback`, needsReleases(release), (t) => rollBothWays(t, release));
-    test(`share the reports of engines with ${release}`, needsReleases(release), (t) =>
-      Promise.all([shareEngineReport(t, release, TODAY), shareEngineReport(t, TODAY, release)]));
-  }
+describe('nodes of 0.7.0 and of today', { concurrency: true, ...needsRelease('0.7.0') }, () => {
+  test('lose nothing in an upgrade and a rollback', (t) => rollBothWays(t, '0.7.0'));
+  test('share the reports of engines', (t) => Promise.all([shareEngineReport(t, '0.7.0', TODAY), shareEngineReport(t, TODAY, '0.7.0')]));
 });

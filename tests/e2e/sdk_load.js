@@ -47,27 +47,18 @@ const send = async (clients, number) => {
 
 const runThread = ({ urls, key, perSecond }) => {
   const clients = urls.map((url) => clientOf(url, key));
-  const underWay = new Set();
-  let targets = clients;
   let answers = 0;
   const load = startClients(CLIENTS, async (number) => {
-    const request = send(targets, number).finally(() => underWay.delete(request));
-    underWay.add(request);
-    await Promise.all([request, sleep(CLIENTS * 1000 / perSecond)]);
+    await Promise.all([send(clients, number), sleep(CLIENTS * 1000 / perSecond)]);
     answers += 1;
   });
-  parentPort.on('message', async ({ avoided, isOver }) => {
-    if (avoided) {
-      targets = clients.filter((_, i) => !avoided.includes(i));
-      await Promise.allSettled(underWay);
-    }
+  parentPort.on('message', async ({ isOver }) => {
     if (isOver) await load.end();
     parentPort.postMessage({ answers, errors: load.errors });
   });
 };
 
-// Sends up to `settings.perSecond` requests. Each method returns the `answers` and `errors` so far. `avoid` takes the
-// indexes of the nodes that are to get no requests, and returns when none is under way to them.
+// Sends up to `settings.perSecond` requests. Each method returns the `answers` and `errors` so far.
 export const startSdkLoad = (t, settings) => {
   const thread = new Worker(new URL(import.meta.url), { workerData: settings });
   t.after(() => thread.terminate());
@@ -75,7 +66,7 @@ export const startSdkLoad = (t, settings) => {
     thread.postMessage(message);
     return (await once(thread, 'message'))[0];
   };
-  return { progress: () => tell({}), avoid: (avoided) => tell({ avoided }), end: () => tell({ isOver: true }) };
+  return { progress: () => tell({}), end: () => tell({ isOver: true }) };
 };
 
 if (!isMainThread) runThread(workerData);

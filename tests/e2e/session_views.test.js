@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { GRACEFUL, inMesh, needsReleases, releaseOf, startEngine, startMember, startNode, startNodeFor, startReadyCluster } from './cluster.js';
+import { GRACEFUL, inMesh, needsRelease, releaseOf, startEngine, startMember, startNode, startNodeFor, startReadyCluster } from './cluster.js';
 import { jsonLinesOf, makeFolder } from './files.js';
 import { freePort } from './ports.js';
 import { stop } from './programs.js';
@@ -290,11 +290,11 @@ test('the list names a node that records nothing or does not answer', async (t) 
   expectRun(await vinectlAt(a, 'sessions', sessions[0].id), 4, / kept /, /^PARTIAL: .*not reached: b$/m);
 });
 
-test('a node of 0.4.0 makes the list partial, and may be the endpoint', needsReleases('0.4.0'), async (t) => {
+test('a node of 0.7.0 is counted, and may be the endpoint', needsRelease('0.7.0'), async (t) => {
   const a = await startWithOneSession(t);
-  const old = await startNode(t, { programs: releaseOf('0.4.0') }, ...inMesh('old', a));
+  const old = await startNode(t, { programs: releaseOf('0.7.0') }, ...inMesh('old', a));
   await awaitMembers([a, old]);
-  expectRun(await vinectlAt(old, 'sessions'), 4, / kept /, /^PARTIAL: .*too old.*: old$/m);
-  assert.deepEqual((await list(a)).unrecorded, ['old']);
-  assert.deepEqual((await overviewOf(a)).sessions, { ...NONE, idle: 1, node_count: 1 });
+  expectRun(await vinectlAt(old, 'sessions'), 0, / kept /);
+  assert.deepEqual((await list(a)).unrecorded, []);
+  assert.deepEqual((await overviewOf(a)).sessions, { ...NONE, idle: 1, node_count: 2 });
 });

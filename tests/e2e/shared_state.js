@@ -1,5 +1,5 @@
 // Everything that nodes tell each other, written at one node and read at the others through their public APIs. A node
-// has a `version` here, and is expected to know only the kinds that its version has.
+// has a `version` here.
 //
 // A record stays until it is overwritten, so all records that were ever written are checked again and again. A report
 // describes its node's present, so it is checked while the test keeps its cause up. Each use of either is a round, which
@@ -18,32 +18,11 @@ import { answerProbe, listen, sendJson } from './servers.js';
 import { until } from './until.js';
 import { bearer, metricsOf } from './views.js';
 
-export const TODAY = 'today'; // sorts after the numbers of all releases
+export const TODAY = 'today';
 export const programsOf = (version) => (version === TODAY ? BIN : releaseOf(version));
 
-// The first version that knows each kind, and the first that has it in its state directory.
-const KINDS = {
-  record: { since: '0.1.0' }, // of any kind
-  worker: { since: '0.1.0', savedSince: '0.2.0' },
-  setting: { since: '0.1.0' },
-  drain: { since: '0.2.0', savedSince: '0.2.0' },
-  wideWorker: { since: '0.2.0', savedSince: '0.2.0' }, // with more than 16 models
-  removal: { since: '0.2.0', savedSince: '0.2.0' },
-  rule: { since: '0.3.0', savedSince: '0.3.0' },
-  departure: { since: '0.3.0' },
-  dailyTokens: { since: '0.4.0', savedSince: '0.4.0' },
-  pause: { since: '0.4.0' },
-  load: { since: '0.1.0' },
-  health: { since: '0.1.0' },
-  recheck: { since: '0.3.0' }, // of a worker that another node finds unhealthy
-  rate: { since: '0.1.0' },
-  tokens: { since: '0.3.0' },
-  list: { since: '0.3.0' },
-  queue: { since: '0.3.0' },
-  place: { since: '0.4.0' },
-};
-// A test may exempt a node from the kinds in its `unreachable`.
-const knows = ({ version, unreachable = [] }, kind) => version >= KINDS[kind].since && !unreachable.includes(kind);
+// The kinds of records that nodes keep in their state directories.
+const SAVED = ['worker', 'wideWorker', 'drain', 'removal', 'rule', 'dailyTokens'];
 const titleOf = ({ name, version }) => `${name} of ${version}`;
 
 const RATE = 10;
@@ -64,9 +43,9 @@ const get = (node, path) => call(node, 'GET', `/grapevine/v1/${path}`);
 const workerAt = async (node, url) => (await get(node, 'workers')).workers.find((worker) => worker.url === url);
 const chat = (node, model, tenant) => answerTo(node.url, { model, tokens: 1, agent: false, headers: bearer(tenant ? `key-${tenant}` : KEY) });
 
-// Waits until `look` returns `wanted` at each of the nodes that know `kind`. A failure shows what the others have.
+// Waits until `look` returns `wanted` at each of the nodes. A failure shows what the others have.
 const expectAt = async (nodes, kind, wanted, look) => {
-  const lagging = new Map(nodes.filter((node) => knows(node, kind)).map((node) => [node, undefined]));
+  const lagging = new Map(nodes.map((node) => [node, undefined]));
   await until(`${kind}: ${JSON.stringify(wanted)}`, async () => {
     await Promise.all([...lagging.keys()].map(async (node) => {
       const seen = await look(node);
@@ -98,20 +77,18 @@ export const prepareState = async (t, roundCount) => {
 
 const sparesOf = ({ spares: { urls } }, round) => ({ kept: urls[3 * round], passing: urls[3 * round + 1], listed: urls[3 * round + 2] });
 
-// The flags that a node of `version` needs for all rounds. Old releases take only one tenant after a flag.
-export const flagsOf = (state, version) => {
-  const when = (kind, flags) => (knows({ version }, kind) ? flags : []);
+// The flags that a node needs for all rounds.
+export const flagsOf = (state) => {
   const each = (make) => state.rounds.flatMap(make);
   // No request goes to a prefill worker. That policy only makes the nodes accept the thresholds as settings.
   return ['--prefill-policy', 'cache_aware', '--health-check-interval-secs', '86400', '--health-check-timeout-secs', '60', '--health-failure-threshold', '1',
     '--health-success-threshold', '1', '--load-monitor-interval', '0', '--disable-circuit-breaker',
-    '--worker-urls', state.stuck.url, state.costly.url, state.frail.url, ...when('removal', each((round) => sparesOf(state, round).listed)),
+    '--worker-urls', state.stuck.url, state.costly.url, state.frail.url, ...each((round) => sparesOf(state, round).listed),
     ...each((round) => [`rated-${round}`, `metered-${round}`]).flatMap((tenant) => ['--tenant-api-keys', `${tenant}:key-${tenant}`]),
     ...each((round) => ['--tenant-rate-limit', `rated-${round}=${RATE}`]),
-    ...when('tokens', ['--tenant-token-limit', ...each((round) => `metered-${round}=${TOKEN_LIMIT}`)]),
-    ...when('place', ['--swap-share', '0.01']),
-    ...when('pause', [...flagsFor(state.provider.url), '--provider-daily-token-limit', 'p=1000000000',
-      '--provider-model', ...each((round) => `paused-${round}=p:paused-${round}`)])];
+    '--tenant-token-limit', ...each((round) => `metered-${round}=${TOKEN_LIMIT}`), '--swap-share', '0.01',
+    ...flagsFor(state.provider.url), '--provider-daily-token-limit', 'p=1000000000',
+    '--provider-model', ...each((round) => `paused-${round}=p:paused-${round}`)];
 };
 
 // Waits until a node that has just started serves all regular workers that are not drained, and gives it its `version`.
@@ -165,20 +142,18 @@ const writeWorkers = async (state, node, round) => {
         disable_health_check: url === passing, drain_settle_secs: 1 } };
     await call(node, 'POST', '/workers', { url, models: [{ id: model }], ...spec });
     note(state, 'worker', url, { model_id: model, ...spec });
-    if (knows(node, 'drain')) await setDrain(url, 'PUT', 'draining');
+    await setDrain(url, 'PUT', 'draining');
   }
   const [last, beforeLast] = [1, 2].map((back) => sparesOf(state, round - back).passing);
-  if (knows(node, 'drain') && noted(state, 'drain', last)) await setDrain(last, 'DELETE', 'ready');
+  if (noted(state, 'drain', last)) await setDrain(last, 'DELETE', 'ready');
   if (noted(state, 'worker', beforeLast)) {
     await call(node, 'DELETE', `/workers/${await idOf(node, beforeLast)}`);
     note(state, 'worker', beforeLast, undefined);
     state.records.delete(`drain ${beforeLast}`);
-    if (knows(node, 'departure')) note(state, 'departure', `passing-${round - 2}`, 503);
+    note(state, 'departure', `passing-${round - 2}`, 503);
   }
-  if (knows(node, 'removal')) {
-    await call(node, 'DELETE', `/workers/${await idOf(node, listed)}`);
-    note(state, 'removal', listed, true);
-  }
+  await call(node, 'DELETE', `/workers/${await idOf(node, listed)}`);
+  note(state, 'removal', listed, true);
 };
 
 const writeSettings = async (state, node, round) => {
@@ -221,14 +196,14 @@ const useProvider = async (state, node, round) => {
   note(state, 'pause', `paused-${round}`, ['throttled', true]);
 };
 
-// Writes a record of each kind that `node` knows, and overwrites or deletes some of the rounds before.
+// Writes a record of each kind, and overwrites or deletes some of the rounds before.
 export const writeRecords = async (state, node) => {
   const round = state.recordRounds++;
   assert.ok(round < state.rounds.length);
   await writeWorkers(state, node, round);
   await writeSettings(state, node, round);
-  if (knows(node, 'rule')) await writeRules(state, node, round);
-  if (knows(node, 'pause')) await useProvider(state, node, round);
+  await writeRules(state, node, round);
+  await useProvider(state, node, round);
 };
 
 // Writes more rules than one message has room for, and a prefill worker with many models. `number` is 0 or 1.
@@ -237,28 +212,24 @@ export const writeLongLists = async (state, node, number) => {
   const spec = { worker_type: 'prefill', bootstrap_port: 8998 + number, models: Array.from({ length: 40 }, (_, i) => `adapter-${number}-${i}`) };
   await call(node, 'POST', '/workers', { url, ...spec, models: spec.models.map((id) => ({ id })) });
   note(state, 'wideWorker', url, spec);
-  for (let i = 0; i < 80 && knows(node, 'rule'); i++) await setRule(state, node, `many-${number}-${i}`, { targets: [target('spare', i + 1)] });
+  for (let i = 0; i < 80; i++) await setRule(state, node, `many-${number}-${i}`, { targets: [target('spare', i + 1)] });
 };
 
-// Waits until each node shows all records of the kinds that it knows.
+// Waits until each node shows all records.
 export const expectRecords = (state, nodes) => expectAt(nodes, 'record', {}, async (node) => {
   const views = {};
   const view = Object.assign((path) => (views[path] ??= get(node, path)), { node });
   const wrong = {};
   for (const [name, { kind, key, wanted }] of state.records) {
-    const seen = knows(node, kind) ? await LOOKS[kind](view, key) : wanted;
+    const seen = await LOOKS[kind](view, key);
     if (!isDeepStrictEqual(seen, wanted)) wrong[name] = { seen, wanted };
   }
   return wrong;
 });
 
-// Drops the records that do not outlast a full stop in which nodes of `version` write or read the state directories.
-// The files of kinds that came later are not theirs, so these stay, unless they are about workers that are lost.
-export const forgetUnsaved = (state, version) => {
-  for (const [name, { kind }] of state.records) {
-    const isOfWorker = ['worker', 'wideWorker', 'drain', 'removal'].includes(kind);
-    if (!KINDS[kind].savedSince || (isOfWorker && version < KINDS.worker.savedSince)) state.records.delete(name);
-  }
+// Drops the records that do not outlast a full stop.
+export const forgetUnsaved = (state) => {
+  for (const [name, { kind }] of state.records) if (!SAVED.includes(kind)) state.records.delete(name);
 };
 
 // ---- reports ----
@@ -290,20 +261,16 @@ const REPORTS = {
     const expectLoad = (nodes, count) => expectAt(nodes, 'load', count, async (node) => (await workerAt(node, state.stuck.url)).in_flight);
     const blocker = sendStuck(from, longChat('stuck'));
     await expectLoad([from], 1);
-    return async (others, members) => {
+    return async (others) => {
       await expectLoad(others, 1);
       await expectAt(others, 'load', true, async (node) => (await workerAt(node, state.stuck.url)).queued_bytes > 0);
-      // No request waits while a member knows no queues.
-      if (members.every((node) => knows(node, 'queue'))) {
-        await expectAt([from, ...others], 'queue', 'on', async (node) => (await get(node, 'queues')).state);
-        const waiting = sendStuck(from, longChat('stuck'));
-        await expectWaiting(others, 1).finally(() => waiting.destroy());
-        await expectWaiting(others, 0);
-        const heirs = knows(from, 'place') ? others.filter((node) => knows(node, 'place')) : [];
-        const unlike = heirs.find(({ version }) => version !== from.version);
-        if (unlike) await expectKeptPlace(from, unlike);
-        await expectWaiting([from, ...others], 0);
-      }
+      await expectAt([from, ...others], 'queue', 'on', async (node) => (await get(node, 'queues')).state);
+      const waiting = sendStuck(from, longChat('stuck'));
+      await expectWaiting(others, 1).finally(() => waiting.destroy());
+      await expectWaiting(others, 0);
+      const unlike = others.find(({ version }) => version !== from.version);
+      if (unlike) await expectKeptPlace(from, unlike);
+      await expectWaiting([from, ...others], 0);
       blocker.destroy();
       await expectLoad([from, ...others], 0);
     };
@@ -337,7 +304,7 @@ const REPORTS = {
 
   health: (state, from) => async (others) => {
     // The nodes check a ready worker only for a reason. Only `from` has one of its own, which is the failed request.
-    const judges = [from, ...others.filter((node) => knows(node, 'recheck'))];
+    const judges = [from, ...others];
     const expectHealthy = (isHealthy) => expectAt(judges, 'health', isHealthy, async (node) => (await workerAt(node, state.frail.url)).is_healthy);
     await expectHealthy(true);
     state.frail.isDown = true;
@@ -347,16 +314,16 @@ const REPORTS = {
     await expectHealthy(true);
   },
 
-  list: (state, from) => (others, members) => expectAt([from, ...others], 'list', members.filter((node) => knows(node, 'list')).length,
+  list: (state, from) => (others, members) => expectAt([from, ...others], 'list', members.length,
     async (node) => (await workerAt(node, state.stuck.url)).listed_by_count),
 };
 
-// Makes `from` report all that it knows. The returned function gets the members of the cluster, which may have started
+// Makes `from` begin all reports. The returned function gets the members of the cluster, which may have started
 // in between, and checks the reports at `readers`.
 export const beginReports = async (state, from) => {
   const round = state.reportRounds++;
   assert.ok(round < state.rounds.length);
-  const checks = await Promise.all(Object.entries(REPORTS).filter(([kind]) => knows(from, kind)).map(([, begin]) => begin(state, from, round)));
+  const checks = await Promise.all(Object.values(REPORTS).map((begin) => begin(state, from, round)));
   return (members, readers = members) => Promise.all(checks.map((check) => check(readers.filter((node) => node !== from), members)));
 };
 

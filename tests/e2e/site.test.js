@@ -47,10 +47,9 @@ const serve = async (t, folder) => {
   return `http://127.0.0.1:${server.address().port}`;
 };
 
-test('the search finds the page for a question, former addresses lead on, and the site asks no other host', async (t) => {
+test('the search finds the page for a question, and the site asks no other host', async (t) => {
   const folder = makeFolder();
   await build(ROOT, folder);
-  assert.match(readFileSync(`${folder}/monitor/slo-attainment.html`, 'utf8'), /"0; url=\.\.\/features\/ttft-targets\.html"/);
   const origin = await serve(t, folder);
   const browser = await startBrowser();
   t.after(() => browser.close());
@@ -81,8 +80,7 @@ test('the build fails on broken links, on a page that GitHub renders differently
   const root = makeFolder();
   const setup = ['.python-version', 'tools/setup', 'tools/environment.sh', 'packaging/setup', 'tests/e2e/python-packages'];
   for (const part of ['tools/site', 'tools/mkdocs', ...setup]) cpSync(`${ROOT}/${part}`, `${root}/${part}`, { recursive: true });
-  const settings = readFileSync(`${ROOT}/mkdocs.yml`, 'utf8').replace(/^watch:.*/m, '')
-    .replace(/^ {2}- redirects:\n( {4}.*\n)+/m, '').replace(/^nav:.*/ms, 'nav: [README.md]');
+  const settings = readFileSync(`${ROOT}/mkdocs.yml`, 'utf8').replace(/^watch:.*/m, '').replace(/^nav:.*/ms, 'nav: [README.md]');
   mkdirSync(`${root}/docs`);
   writeFileSync(`${root}/mkdocs.yml`, settings);
   writeFileSync(`${root}/NOTES.md`, '# Notes\n\n## `a` & b\n');

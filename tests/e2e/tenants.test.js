@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, test } from 'node:test';
-import { MESH, needsReleases, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { startEngine, startReadyCluster } from './cluster.js';
 import { folder } from './files.js';
 import { stop } from './programs.js';
 import { chat } from './requests.js';
 import { until } from './until.js';
-import { awaitMembers, bearer, sharedKey } from './views.js';
+import { bearer, sharedKey } from './views.js';
 import { expectRun, vinectlAt } from './vinectl.js';
 
 const SERIES = 12;
@@ -136,13 +136,6 @@ test('series end at their bound, and nothing is lost behind it', async () => {
   assert.equal(await count(), SERIES + 1);
   assert.deepEqual(countsOfPage(await pageOf(nodes.c), '.other.'), countsOfLines(lines.filter((line) => /^beyond/.test(line.tenant))));
   expectRun(await at('tenants'), 0, /^beyond-1 +1 /m, /^beyond-2 +1 /m);
-});
-
-test('a node of 0.2.0 is named as too old', needsReleases('0.2.0'), async () => {
-  await startNode(wholeFile, { programs: releaseOf('0.2.0') }, '--node-name', 'old', '--api-key', 'sesame', ...MESH, '--seeds', a.mesh);
-  await awaitMembers([a], 4);
-  expectRun(await at('tenants'), 0, /^beta +3 /m, /PARTIAL: usage at 3 nodes.*too old to count it: old/);
-  assert.deepEqual((await at('tenants', '-o', 'json')).json.older, ['old']);
 });
 
 test('a dead node is named, and the sums are those of the others', async () => {

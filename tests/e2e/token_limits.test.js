@@ -6,12 +6,11 @@ import { request as forward } from 'node:http';
 import { after, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
 import OpenAI from 'openai';
-import { startClients } from './answers.js';
-import { BIN, MESH, needsReleases, releaseOf, startEngine, startNode, startReadyCluster } from './cluster.js';
+import { BIN, startEngine, startNode, startReadyCluster } from './cluster.js';
 import { folder } from './files.js';
 import { listen } from './servers.js';
-import { until, untilAll } from './until.js';
-import { metricsOf, sharedKey } from './views.js';
+import { until } from './until.js';
+import { sharedKey } from './views.js';
 
 const policy = (tokens) => `default_policy: {tokens_per_minute: 10000, requests_per_minute: 1000}
 tenants:
@@ -48,9 +47,6 @@ const ask = async (node, tenant, tokens, key) => {
   return { status: answer.status, field: (name) => answer.headers.get(name), ...await answer.json() };
 };
 const left = (answer) => Number(answer.field('x-ratelimit-remaining-tokens'));
-const metric = async (node, line) =>
-  Number((await metricsOf(node)).split(`\n${line} `)[1]?.split('\n')[0]);
-
 test('what a tenant spends at one node is missing at the others, and other tenants are untouched', async () => {
   const spent = await ask(nodes[0], 'mover', 30000); // above the limit, so the first and the last
   assert.equal(spent.status, 200);
@@ -204,15 +200,4 @@ test('wrong limits are refused with their place', () => {
     writeFileSync(`${folder}/wrong.yaml`, text);
     assert.match(errorOf('--tenant-rate-limit-config', `${folder}/wrong.yaml`), error);
   }
-});
-
-test('earlier releases ignore reports of tokens, and still share a rate', needsReleases('0.1.0', '0.2.0'), async (t) => {
-  const olds = await Promise.all(['0.1.0', '0.2.0'].map((version) =>
-    startNode(t, { programs: releaseOf(version) }, ...common, '--node-name', `old-${version}`, ...MESH, '--mesh-peer-urls', first.mesh)));
-  for (const old of olds) {
-    const share = () => metric(old, 'gv_tenant_share{tenant="acme"}');
-    await until('an equal share', async () => Math.abs(await share() - 90 / 5) < 0.1);
-  }
-  const demand = startClients(1, () => ask(first, '', 1, 'sk-acme'));
-  await untilAll('the demand at a new node', olds, async (old) => await metric(old, 'gv_tenant_share{tenant="acme"}') < 9).finally(demand.end);
 });

@@ -8,7 +8,7 @@ import { readUntil, until, untilAll } from './until.js';
 export const OPERATOR_KEY = 'operator';
 // The flags for one key with which a test both sends requests and uses the admin API, as SMG's users do.
 export const sharedKey = (key) => ['--api-key', key, '--admin-access', 'clients'];
-// The same as settings of a node of any release: those up to 0.7.0 do so anyway, and would refuse the flag.
+// The same as settings of a node of any release: 0.7.0 does so anyway, and would refuse the flag.
 export const SHARING = { env: { GRAPEVINE_ADMIN_ACCESS: 'clients' } };
 export const PARKED = 'gv_queue_holds_total{class="default",reason="worker"}';
 

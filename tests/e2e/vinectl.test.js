@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, request as httpRequest } from 'node:http';
 import { after, describe, it } from 'node:test';
-import { BIN, needsReleases, releaseOf, startEngine, startNode } from './cluster.js';
+import { BIN, needsRelease, releaseOf, startEngine, startNode } from './cluster.js';
 import { certificateFor, folder, replaceFile } from './files.js';
 import { NAME, NODES, startBehindName, startDnsmasq, startHaproxy } from './named_cluster.js';
 import { freePort } from './ports.js';
@@ -290,27 +290,26 @@ describe('vinectl', { concurrency: true }, () => {
     assert.deepEqual([await reporting('a'), await reporting('b')], [3, 1]);
   });
 
-  it('nodes of both earlier releases are each reached once, and compared as far as they tell',
-    needsReleases('0.1.0', '0.2.0'), async (t) => {
+  it('nodes of 0.7.0 are each reached once, and compared',
+    needsRelease('0.7.0'), async (t) => {
       const cluster = await startReady(t, {
-        programs: (name) => ({ a: BIN, b: releaseOf('0.2.0'), c: releaseOf('0.1.0') })[name],
+        programs: (name) => (name === 'a' ? BIN : releaseOf('0.7.0')),
         options: (name) => [WORKER, ...({ b: ['queue_size: 7'], c: ['policy: random'] }[name] ?? [])] });
       const ask = await throughHaproxy(t, cluster);
       for (let i = 0; i < 3; i++) {
         assert.deepEqual((await ask('status', '-o', 'json')).json.nodes.map(({ answer }) => answer.node), NODES);
-        expectRun(await ask('reload', '--all-nodes'), 4, /node c: .*404/, /not reached: c\n/);
+        expectRun(await ask('reload', '--all-nodes'), 0);
         const fresh = `${cluster.home}/new-${i}.keys`;
         const [id] = /[0-9a-f]{16}/.exec((await vinectl(['keys', 'generate', fresh])).out);
         expectRun(await ask('keys', 'install', fresh, '--mesh-keyring', cluster.ring), 0);
         NODES.forEach((name) => assert.match(readFileSync(`${cluster.home}/${name}.keys`, 'utf8'), new RegExp(id)));
       }
-      expectRun(await ask('diff'), 1, /policy +option +c +random\n/, /queue-size +option +b +7\n/,
-        /note: c: too old/, /note: b: API keys are only counted/);
+      expectRun(await ask('diff'), 1, /policy +option +c +random\n/, /queue-size +option +b +7\n/);
 
       await stop(cluster.nodes.c, 'SIGKILL');
       await cluster.listing(['a', 'b'], ['a alive', 'b alive', 'c dead']);
-      expectRun(await ask('--endpoint', cluster.nodes.a.url, 'nodes', 'forget', 'c'), 4, /node b: it is too old/, /1 of 2 nodes/);
-      await cluster.listing(['a'], ['a alive', 'b alive']);
+      expectRun(await ask('--endpoint', cluster.nodes.a.url, 'nodes', 'forget', 'c'), 0, /2 of 2 nodes/);
+      await cluster.listing(['a', 'b'], ['a alive', 'b alive']);
     });
 
   it('wait says that the name does not exist', async (t) => {
