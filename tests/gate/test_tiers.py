@@ -23,11 +23,8 @@ CHANGES = [
     ("src/proxy/plain.c", PLAIN + "struct gv_buf *gv_last;\n", ["tsan"]),
     ("src/net/loop.c", PLAIN, ["tsan"]),
     ("src/routing/score/pick.c", PLAIN, ["statistics"]),
-    ("include/grapevine/routing/fingerprint.h", PLAIN, ["statistics", "releases"]),
-    ("proto/mesh.proto", "message Mesh {}\n", ["releases"]),
-    ("src/gossip/codec.c", PLAIN, ["releases"]),
-    ("src/admin/store.c", '/* It writes "workers.json". */\n', ["releases", "openapi"]),
-    ("tests/e2e/old.test.js", "test('old', needsReleases('0.1.0'));\n", ["releases"]),
+    ("include/grapevine/routing/fingerprint.h", PLAIN, ["statistics"]),
+    ("src/admin/store.c", PLAIN, ["openapi"]),
     ("src/admin/dashboard/page/index.html", "<p>\n", ["browser", "openapi"]),
     ("src/base/mem_limit.c", PLAIN, ["container"]),
     ("docs/start/a guide, übersetzt.md", "# A guide\n", ["manual"]),
@@ -41,7 +38,7 @@ CHANGES = [
 
 class Tiers(ScratchTest):
     def setUp(self) -> None:
-        self.begin({"src/proxy/plain.c": PLAIN, "src/proxy/locked.c": LOCKED, "src/gossip/moved.c": PLAIN})
+        self.begin({"src/proxy/plain.c": PLAIN, "src/proxy/locked.c": LOCKED, "src/net/moved.c": PLAIN})
 
     def test_a_change_counts_whether_it_is_committed_or_not(self) -> None:
         for path, text, steps in CHANGES:
@@ -54,14 +51,14 @@ class Tiers(ScratchTest):
                 self.assertEqual(plan(self.root)[0], steps)
 
     def test_a_file_counts_where_it_was_moved_from(self) -> None:
-        (self.root / "src/gossip/moved.c").rename(self.root / "src/proxy/moved.c")
+        (self.root / "src/net/moved.c").rename(self.root / "src/proxy/moved.c")
         self.commit({})
-        self.assertEqual(plan(self.root)[0], ["releases"])
+        self.assertEqual(plan(self.root)[0], ["tsan"])
 
     def test_each_tier_is_explained(self) -> None:
-        self.write({"proto/mesh.proto": ""})
+        self.write({"src/routing/score/pick.c": ""})
         told = "\n".join(plan(self.root)[1])
-        self.assertRegex(told, r"added +releases +for proto/mesh.proto")
+        self.assertRegex(told, r"added +statistics +for src/routing/score/pick.c")
         self.assertRegex(told, r"left out +tsan +no change concerns threads")
         self.assertEqual(sorted(re.findall(r"^  (?:added|left out) +(\w+)", told, re.M)), sorted(STEPS))
 

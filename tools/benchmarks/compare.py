@@ -76,7 +76,7 @@ def release(
     and --admission off. It fails on a regression beyond the noise. Fixed sets have --rounds sessions for each user, and
     run with --set-seeds seeds from --seed on; other loads run with --seeds. Tune only below 1000. --swap-shares also
     compares the sets with the best of these fixed shares. --loads keeps the loads whose names contain one of these
-    texts. --version names an earlier release, from 0.6.0 on, and --against a `replay` to take its place. --traces and
+    texts. --version names a release of tools/build-releases, and --against a `replay` to take its place. --traces and
     --flags are those of `tools/bench simulate`."""
     if min(seeds, set_seeds) < 2:
         raise BenchmarkError("a confidence interval needs --seeds 2 or more, and so many --set-seeds")

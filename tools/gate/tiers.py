@@ -43,7 +43,6 @@ class Tier:
 
 PRODUCT = ("src/", "include/")
 THREADS = r"_Atomic|atomic_|thread_local|pthread_|gv_(mutex|rwlock|thread|inbox|work|epochs|latest|published)_"
-STATE_FILES = r"\b(workers\.json|models\.json|(mesh|routing|provider-tokens)\.state)\b"
 EVERY_TIER = under(
     "CMakeLists.txt", "CMakePresets.json", "cmake/", ".ci/", "tools/check", "tools/build", "tools/gate/", "tools/setup"
 )
@@ -60,16 +59,6 @@ TIERS = (
         (layers("net/"), saying(THREADS, *PRODUCT), adds_global, under("tests/tsan.supp", "tests/sanitizers.sh")),
     ),
     Tier("statistics", "routing", (layers("routing/"), under("tools/replay/", "tests/sim/lab_", "tests/sim/test_lab"))),
-    Tier(
-        "releases",
-        "the wire format or the stored state",
-        (
-            under("proto/"),
-            layers("gossip/", "mesh/", "crypto/", "admin/warm_restart", "routing/fingerprint", "routing/sessions/"),
-            saying(STATE_FILES, *PRODUCT),
-            saying(r"needsReleases|releaseOf", "tests/e2e/"),
-        ),
-    ),
     Tier(
         "browser",
         "the dashboard",

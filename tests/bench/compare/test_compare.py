@@ -111,9 +111,7 @@ class Command(unittest.TestCase):
 
     def test_a_release_is_found_by_its_version(self) -> None:
         self.assertEqual(find_release("0.7.0"), ("0.7.0", "9a247377"))
-        with self.assertRaisesRegex(BenchmarkError, "routers of 0.6.0 and later"):
-            find_release("0.5.0")
-        with self.assertRaisesRegex(BenchmarkError, "'0.5' is none of the releases 0.1.0, "):
+        with self.assertRaisesRegex(BenchmarkError, "'0.5' is none of the releases 0.7.0"):
             find_release("0.5")
 
     def test_a_trace_has_the_same_figures(self) -> None:

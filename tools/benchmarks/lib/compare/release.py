@@ -18,7 +18,6 @@ WORLD = (
 )
 # These files call the product's routing, so they stay those of the release.
 ROUTERS = ("lab/router*", "lab/grapevine.c", "lab/knowledge.[ch]", "lab/defaults.c", "lab/contenders.c")
-OLDEST = "0.6.0"
 
 
 def _numbers(version: str) -> list[int]:
@@ -31,8 +30,6 @@ def find_release(version: str) -> tuple[str, str]:
     version = version or max(commits, key=_numbers)
     if version not in commits:
         raise BenchmarkError(f"--version: '{version}' is none of the releases {', '.join(commits)}")
-    if _numbers(version) < _numbers(OLDEST):
-        raise BenchmarkError(f"--version: the simulator takes the routers of {OLDEST} and later, not of {version}")
     return version, commits[version]
 
 
@@ -69,9 +66,6 @@ def _write_sources(version: str, commit: str, folder: Path) -> None:
             raise BenchmarkError(f"the history lacks {version}; git fetch --unshallow brings it\n{error}") from error
         output_of("tar", "-xf", archive.name, "-C", scratch)
         lay_world_over(Path(), Path(scratch))
-        # The working tree's files are C23, and releases up to 0.6.0 were built as C11.
-        lists = Path(scratch, "CMakeLists.txt")
-        lists.write_text(lists.read_text().replace("CMAKE_C_STANDARD 11", "CMAKE_C_STANDARD 23"))
         if (patch := Path(__file__).resolve().with_name(f"{version}.patch")).exists():
             # Inside another repository, git would skip the patch without a word.
             output_of("env", f"GIT_CEILING_DIRECTORIES={Path(scratch).parent}", "git", "-C", scratch, "apply", patch)

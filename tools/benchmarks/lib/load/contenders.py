@@ -39,6 +39,7 @@ TARGET = re.compile(r"(?=.*[1-9])[0-9]+(\.[0-9]+)?[sx]")  # for the TTFT: 30s, o
 WEIGHTS = re.compile(r"([1-9]):([1-9])")  # of the tenants a and b
 RELEASE = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+")
 RELEASES = Path("build/releases")
+BASELINES = {"0.6.0": "89ef7884"}  # the commits of earlier releases that published figures compare with
 OPERATOR_KEY = "key-of-the-benchmark"  # to read the views, which need a key where tenants have one
 
 TUNED = "tuned"  # stands for the flags that win a rival's search
@@ -288,9 +289,7 @@ def install(contender: Contender) -> None:
     elif (program := contender.program) and not program.exists():
         if not RELEASE.fullmatch(source):
             raise BenchmarkError(f"there is no {program}. Name a release such as 0.6.0, or a folder of binaries.")
-        # That script removes the links to all releases that it is not given.
-        versions = {source, *(each.name for each in RELEASES.glob("*"))}
-        subprocess.run(["tools/build-releases", *versions], check=True, stdout=sys.stderr)
+        subprocess.run(["tools/build-releases", f"{source}={BASELINES.get(source, '')}"], check=True, stdout=sys.stderr)
 
 
 def start_routers(start: Start) -> Routers:
