@@ -101,7 +101,7 @@ static void batch_run(struct batch *batch, const struct context *context)
     fetch_all(batch->fetches, batch->count, &options);
 }
 
-/* The answer, unless it is another node's. Earlier versions leave the name out of some answers. */
+/* The answer, unless it is another node's. Not every answer has the name. */
 static json_t *read_from(const struct fetch *fetch, const char *node, bool needs_name,
                          char error[ERROR_BYTES])
 {
@@ -282,10 +282,8 @@ void ask_each(const struct context *context, struct question question, struct an
     for (size_t i = 0; i < batch.count; i++) {
         const struct fetch *fetch = &batch.fetches[i];
         struct answer *answer = batch.targets[i];
-        bool is_too_old = question.is_recent && fetch->err == GV_OK && fetch->status == 404;
         json_decref(answer->json);
-        answer->json =
-            is_too_old ? json_object() : read_from(fetch, answer->node, false, answer->error);
+        answer->json = read_from(fetch, answer->node, false, answer->error);
         /* A node that has refused one request may take the next; 200 and 421 are another node's. */
         answer->is_unreachable =
             answer->json == NULL &&

@@ -21,7 +21,6 @@
 struct question {
     const char *path;
     struct gv_slice body; /* data NULL: GET, else POST */
-    bool is_recent;       /* a version that does not know the path answers with an empty object */
 };
 
 /** Ask the endpoint. Returns a new reference; NULL: the reason is on stderr and `*outcome` is set.

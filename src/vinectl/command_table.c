@@ -72,8 +72,7 @@ static const struct command commands[] = {
      "A dead node stays listed for a day. Meanwhile commands that query all nodes exit with 4, and "
      "'wait --for ready' does not succeed, so forget a node whose host is gone for good. All nodes "
      "then drop it, also those that are cut off now, and it can join again later. The command "
-     "exits with 2 while the node responds, or while any node sees it alive or suspect. Nodes of "
-     "0.2.0 and earlier go on listing it; the command names them and exits with 4.\n"
+     "exits with 2 while the node responds, or while any node sees it alive or suspect.\n"
      "Exit: 1 when a node is suspect or dead, or its clock is half a minute off.\n",
      true, nodes_command},
     {"reachability", "", "which nodes can reach each other; finds network partitions",
@@ -150,9 +149,8 @@ static const struct command commands[] = {
      "  state  workers, settings, applied operations or blocks in the prefix trees\n"
      "API keys appear as digests, keyed with a secret that is derived from the active cluster key "
      "(without one, a random value that is shared on the mesh port only). So an outsider cannot "
-     "test guesses against them. A note names the nodes whose keys could only be counted: those of "
-     "0.2.0, and those with another secret. Of nodes of 0.1.0, only the policy and the cluster "
-     "keys are compared.\n"
+     "test guesses against them. A note names the nodes whose keys could only be counted: those "
+     "with another secret.\n"
      "Exit: 0 all agree, 1 they differ, 4 some nodes were not reached.\n",
      false, diff_command},
     {"keys", "generate|list|install|use|retire|edit",
@@ -201,8 +199,8 @@ static const struct command commands[] = {
      "  LOAD  the other requests at the worker when it got the prompt\n"
      "  WHY  what has delayed the turn: queueing, retries, a move, a fallback, and prefill with "
      "its causes\n"
-     "Exit: 1 when no node knows the ID; 4 when a node is not reached, is of 0.4.0 or earlier, or "
-     "has --listed-sessions 0.\n",
+     "Exit: 1 when no node knows the ID; 4 when a node is not reached or has "
+     "--listed-sessions 0.\n",
      true, sessions_command},
     {"tenants", "[NAME]", "requests and token usage of each tenant, over all nodes",
      "Lists the heaviest tenant first. Each node counts from its own start, so use the access log "
@@ -236,8 +234,8 @@ static const struct command commands[] = {
      "A rule applies on all nodes, overrides their options for that name, and is saved in their "
      "--state-dir. Of concurrent changes to one name, the later one by the clock wins. A cycle, an "
      "unknown target, the removal of a name that another rule needs, and a change that would take "
-     "a name or its fallback from a tenant are refused. Nodes of 0.1.0 "
-     "and 0.2.0 do not know the rules. docs/serve/model-aliases.md has examples.\n"
+     "a name or its fallback from a tenant are refused. "
+     "docs/serve/model-aliases.md has examples.\n"
      "Exit: 4 when some nodes did not get the change; they are named.\n",
      true, models_command},
     {"settings", "list|set|unset", "list and change settings, which override options on all nodes",

@@ -379,9 +379,7 @@ static enum outcome print_help(struct help_flags help, const struct context *con
     }
     const char *topic = help.topic != NULL ? help.topic : command;
     if (topic != NULL) {
-        /* Releases up to 0.4.0 exit with 0 whatever word stands beside --help, which scripts may
-         * rely on. So only --help=TOPIC and `help TOPIC` fail for an unknown topic. */
-        return help_topic(stdout, topic) || help.first != NULL ? OUTCOME_OK : OUTCOME_USAGE;
+        return help_topic(stdout, topic) ? OUTCOME_OK : OUTCOME_USAGE;
     }
     if (help.first != NULL && strcmp(help.first, "--help") == 0) {
         help_all(stdout);

@@ -316,12 +316,6 @@ void overview_list_events(struct table *table, const json_t *events, size_t coun
     }
 }
 
-/* Nodes up to version 0.3.0 give only a text. */
-static const char *title_of(const json_t *alarm)
-{
-    return text_of(alarm, json_object_get(alarm, "title") != NULL ? "title" : "text");
-}
-
 void overview_print_part(const char *label, const char *text)
 {
     const size_t indent = 8;
@@ -349,7 +343,7 @@ static void print_alarm(const json_t *alarm)
         age_text(number_of(alarm, "since_ms") / 1000, age);
         snprintf(more, sizeof more, " (for %s)", age);
     }
-    print_line(stdout, "%s: %s%s", text_of(alarm, "level"), title_of(alarm), more);
+    print_line(stdout, "%s: %s%s", text_of(alarm, "level"), text_of(alarm, "title"), more);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
         overview_print_part(parts[i][0], text_of(alarm, parts[i][1]));
     }
@@ -390,7 +384,7 @@ struct headline overview_headline(const json_t *overview)
     struct headline headline = {.word = "healthy"};
     if (worst != NULL && strcmp(text_of(worst, "level"), "notice") != 0) {
         headline.word = flag_of(overview, "saturated") ? "SATURATED" : "WARNING";
-        snprintf(headline.text, sizeof headline.text, "%.790s; ", title_of(worst));
+        snprintf(headline.text, sizeof headline.text, "%.790s; ", text_of(worst, "title"));
     }
     return headline;
 }

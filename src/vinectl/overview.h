@@ -1,8 +1,8 @@
 /*
  * overview.h - prints the parts of a node's overview that several commands show.
  *
- * Each part has a few lines however large the cluster is; -o wide lifts the limits. An overview of
- * an older node lacks some parts, and NULL lacks all.
+ * Each part has a few lines however large the cluster is; -o wide lifts the limits. The overview
+ * may be NULL.
  */
 #ifndef GV_VINECTL_OVERVIEW_H
 #define GV_VINECTL_OVERVIEW_H

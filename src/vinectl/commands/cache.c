@@ -297,8 +297,8 @@ enum outcome cache_command(const struct context *context)
         print_waiting(json_object_get(overview, "groups"));
     }
     if (outcome == OUTCOME_OK && counted < count_live_nodes(overview)) {
-        print_error("only %zu of %zu nodes are counted; the others did not respond to node %s, are "
-                    "of an older version, or have --prefill-history-bytes 0",
+        print_error("only %zu of %zu nodes are counted; the others did not respond to node %s, or "
+                    "have --prefill-history-bytes 0",
                     counted, count_live_nodes(overview), text_of(overview, "node"));
         outcome = OUTCOME_PARTIAL;
     }

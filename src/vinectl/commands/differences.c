@@ -16,14 +16,7 @@ struct source {
     const char *kind;
     const char *path;
     void (*read)(json_t *value, const json_t *answer);
-    bool (*is_told)(const json_t *answer); /* NULL: by every version */
 };
-
-static bool tells_listers(const json_t *answer)
-{
-    const json_t *first = json_array_get(json_object_get(answer, "workers"), 0);
-    return first == NULL || json_object_get(first, "listed_by") != NULL;
-}
 
 /* A worker with more listers than the answer names counts as listed by all. */
 static void read_listed(json_t *value, const json_t *answer)
@@ -113,7 +106,7 @@ static void compare_source(struct gv_differences *differences, const struct sour
     ask_each(context, (struct question){.path = source->path}, answers);
     for (size_t i = 0; i < answers->count; i++) {
         const json_t *json = answers->items[i].json;
-        if (json != NULL && (source->is_told == NULL || source->is_told(json))) {
+        if (json != NULL) {
             source->read(gv_json_child(subject, answers->items[i].node), json);
         }
     }
@@ -144,8 +137,7 @@ json_t *differences_survey(const struct context *context, struct answers *answer
         }
     }
     if (answers->answered > 1) {
-        gather(nodes, "config", context, (struct question){.path = path, .is_recent = true},
-               answers);
+        gather(nodes, "config", context, (struct question){.path = path}, answers);
         gather(nodes, "keys", context, (struct question){.path = "/grapevine/v1/keys"}, answers);
     }
     gather(nodes, "status", context, (struct question){.path = "/grapevine/v1/status"}, answers);
@@ -155,8 +147,7 @@ json_t *differences_survey(const struct context *context, struct answers *answer
 void differences_add_listings(struct gv_differences *differences, const struct context *context,
                               struct answers *answers)
 {
-    static const struct source listed = {"listed", "workers", "/grapevine/v1/workers", read_listed,
-                                         tells_listers};
+    static const struct source listed = {"listed", "workers", "/grapevine/v1/workers", read_listed};
     compare_source(differences, &listed, context, answers);
 }
 
@@ -164,10 +155,10 @@ void differences_add_state(struct gv_differences *differences, const struct cont
                            struct answers *answers)
 {
     static const struct source sources[] = {
-        {"workers", "state", "/grapevine/v1/workers", read_workers, NULL},
-        {"settings", "state", "/grapevine/v1/settings", read_settings, NULL},
-        {"operations", "state", "/grapevine/v1/nodes", read_operations, NULL},
-        {"tries", "state", "/grapevine/v1/trees", read_tries, NULL}};
+        {"workers", "state", "/grapevine/v1/workers", read_workers},
+        {"settings", "state", "/grapevine/v1/settings", read_settings},
+        {"operations", "state", "/grapevine/v1/nodes", read_operations},
+        {"tries", "state", "/grapevine/v1/trees", read_tries}};
     size_t count_before = json_array_size(differences->list);
     for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {
         compare_source(differences, &sources[i], context, answers);

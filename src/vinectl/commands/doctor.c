@@ -1,7 +1,7 @@
 /*
  * doctor.c - vinectl doctor: compares the nodes, and has one of them try the engines.
  *
- * The comparisons use only paths that older releases have, too. src/admin/doctor/ has the rest.
+ * src/admin/doctor/ has the checks that nodes make.
  */
 #include "vinectl/commands/differences.h"
 #include "vinectl/commands/doctor_report.h"
@@ -59,14 +59,12 @@ static const struct answer *check_nodes(struct doctor_report *report, const stru
                                         struct answers *answers)
 {
     const struct answer *chosen = NULL;
-    ask_each(context, (struct question){.path = DOCTOR_PATH, .is_recent = true}, answers);
+    ask_each(context, (struct question){.path = DOCTOR_PATH}, answers);
     for (size_t i = 0; i < answers->count; i++) {
         const struct answer *answer = &answers->items[i];
-        if (json_object_get(answer->json, "findings") != NULL) {
+        if (answer->json != NULL) {
             add_all(report, answer->json, answer->node);
             chosen = chosen == NULL || answer->is_own ? answer : chosen;
-        } else if (answer->json != NULL) {
-            add(report, GV_FINDING_TOO_OLD, answer->node, "");
         }
     }
     return chosen;

@@ -79,7 +79,7 @@ static bool differs(const json_t *candidate, const json_t *first)
            number_of(candidate, "load") != number_of(first, "load");
 }
 
-/* The costs that are not zero, as "prefill=0.8 decode=5120.0". Nodes up to 0.5.0 send none. */
+/* The costs that are not zero, as "prefill=0.8 decode=5120.0". */
 static void add_costs(struct table *table, const json_t *candidate)
 {
     char text[512] = "";
@@ -254,7 +254,7 @@ static void print_waits(const struct answers *answers)
 {
     for (size_t i = 0; i < answers->count; i++) {
         const json_t *queue = json_object_get(answers->items[i].json, "queue");
-        char expected[48] = ""; /* nodes up to 0.3.0 do not say, and 0 means that nobody can */
+        char expected[48] = ""; /* 0 means that the wait is not known */
         if (number_of(queue, "expected_wait_ms") > 0) {
             (void)snprintf(expected, sizeof expected, ", expected queue time %.1f s",
                            (double)number_of(queue, "expected_wait_ms") / 1000);

@@ -76,21 +76,12 @@ static void ask_to_forget(const struct context *context, struct answers *answers
     char *text = json_dumps(body, JSON_COMPACT);
     ask_each(context,
              (struct question){.path = "/grapevine/v1/nodes/forget",
-                               .body = gv_slice_text(text != NULL ? text : ""),
-                               .is_recent = true},
+                               .body = gv_slice_text(text != NULL ? text : "")},
              answers);
     free(text);
     json_decref(body);
     for (size_t i = 0; i < answers->count; i++) {
-        struct answer *answer = &answers->items[i];
-        if (answer->json != NULL && json_object_size(answer->json) == 0) {
-            snprintf(
-                answer->error, sizeof answer->error,
-                "it is too old to forget a node, and lists it until it is upgraded, or for a day");
-            json_decref(answer->json);
-            answer->json = NULL;
-        }
-        answer->is_unreachable = answer->json == NULL;
+        answers->items[i].is_unreachable = answers->items[i].json == NULL;
     }
 }
 

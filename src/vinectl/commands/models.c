@@ -21,24 +21,7 @@
 #define NAMES_SHOWN 8
 #define CELL_BYTES  (GV_NAMES_TARGETS_MAX * (GV_WORKER_MODEL_MAX + 16))
 
-static const struct question listing = {.path = PATH, .is_recent = true};
-
-static bool knows_rules(const json_t *answer)
-{
-    return json_object_get(answer, "rules") != NULL;
-}
-
-/* The names of the nodes that have answered, but whose version has no rules. */
-static json_t *old_nodes(const struct answers *answers)
-{
-    json_t *names = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        if (answers->items[i].json != NULL && !knows_rules(answers->items[i].json)) {
-            json_array_append_new(names, json_string(answers->items[i].node));
-        }
-    }
-    return names;
-}
+static const struct question listing = {.path = PATH};
 
 static void complain_of(const json_t *nodes, const char *what)
 {
@@ -46,8 +29,6 @@ static void complain_of(const json_t *nodes, const char *what)
         print_error("%s: %s", gv_json_join(nodes, NAMES_SHOWN).text, what);
     }
 }
-
-static const char too_old[] = "this version knows no aliases, splits or fallbacks; upgrade it";
 
 /* ---- the list ---- */
 
@@ -152,27 +133,15 @@ static bool have_same_effect(const json_t *rules, const json_t *others)
     return is_same;
 }
 
-/* The endpoint's answer, or that of another node if the endpoint is too old. */
-static const json_t *shown_answer(const struct answers *answers)
-{
-    const json_t *shown = answers_own(answers);
-    for (size_t i = 0; !knows_rules(shown) && i < answers->count; i++) {
-        shown = answers->items[i].json;
-    }
-    return knows_rules(shown) ? shown : NULL;
-}
-
 static void print_verdict(const struct answers *answers, const json_t *shown, size_t count,
                           size_t faults)
 {
-    const json_t *old = json_object_get(shown, "nodes_without_rules");
     const json_t *differing = json_object_get(shown, "nodes_that_differ");
-    complain_of(old, too_old);
     complain_of(differing, "other rules are in force there; vinectl diff compares the options");
     if (faults > 0) {
         print_verdict_line(answers, "DEGRADED: %zu of %zu rules have a fault; set or unset them",
                            faults, count);
-    } else if (json_array_size(differing) > 0 || (count > 0 && json_array_size(old) > 0)) {
+    } else if (json_array_size(differing) > 0) {
         print_verdict_line(answers, "DEGRADED: not all of %zu nodes have the same rules",
                            answers->answered);
     } else {
@@ -219,10 +188,9 @@ static enum outcome list(const struct context *context)
         return outcome;
     }
     ask_each(context, listing, &answers);
-    json_t *shown = json_deep_copy(shown_answer(&answers));
+    json_t *shown = json_deep_copy(answers_own(&answers));
     shown = shown != NULL ? shown : json_pack("{s:{}, s:[]}", "models", "rules");
     const json_t *rules = json_object_get(shown, "rules");
-    json_t *old = old_nodes(&answers);
     json_t *differing = json_array();
     size_t faults = 0;
     for (size_t i = 0; i < answers.count; i++) {
@@ -234,9 +202,7 @@ static enum outcome list(const struct context *context)
     for (size_t i = 0; i < json_array_size(rules); i++) {
         faults += json_object_get(json_array_get(rules, i), "fault") != NULL;
     }
-    bool is_good = faults == 0 && json_array_size(differing) == 0 &&
-                   (json_array_size(old) == 0 || json_array_size(rules) == 0);
-    json_object_set_new(shown, "nodes_without_rules", old);
+    bool is_good = faults == 0 && json_array_size(differing) == 0;
     json_object_set_new(shown, "nodes_that_differ", differing);
     outcome = print_list(context, &answers, shown, faults) ? answers_outcome(&answers, is_good)
                                                            : OUTCOME_USAGE;
@@ -272,17 +238,14 @@ static enum outcome await_change(const struct context *context, json_t *result, 
         ask_each(context, listing, &answers);
         for (size_t i = 0; i < answers.count; i++) {
             const json_t *answer = answers.items[i].json;
-            if (knows_rules(answer) && !has_change(answer, text_of(result, "name"),
-                                                   number_of(result, "version_ms"), is_unset)) {
+            if (answer != NULL && !has_change(answer, text_of(result, "name"),
+                                              number_of(result, "version_ms"), is_unset)) {
                 json_array_append_new(behind, json_string(answers.items[i].node));
             }
         }
     } while (json_array_size(behind) > 0 && gv_clock_us() < until_us);
-    json_t *old = old_nodes(&answers);
-    size_t lacking = json_array_size(old) + json_array_size(behind);
-    complain_of(old, too_old);
+    size_t lacking = json_array_size(behind);
     complain_of(behind, "the change has not arrived yet; see vinectl reachability");
-    json_object_set_new(result, "nodes_without_rules", old);
     json_object_set_new(result, "nodes_behind", behind);
     if (context->json) {
         print_verdict_json(&answers, json_incref(result));

@@ -171,8 +171,7 @@ static void print_last_line(const struct answers *answers, const json_t *result)
     }
     struct gv_json_list names = gv_json_join(json_object_get(result, "unrecorded"), NAMES_SHOWN);
     print_verdict_line(answers, "%s%s%s%s", is_partial(answers, result) ? "PARTIAL: " : "", summary,
-                       names.text[0] != '\0' ? "; too old, or with --listed-sessions 0: " : "",
-                       names.text);
+                       names.text[0] != '\0' ? "; with --listed-sessions 0: " : "", names.text);
 }
 
 static void print_tables(const struct context *context, const json_t *result,
@@ -253,7 +252,7 @@ enum outcome sessions_command(const struct context *context)
     if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    ask_each(context, (struct question){.path = path, .is_recent = true}, &answers);
+    ask_each(context, (struct question){.path = path}, &answers);
     outcome = show(context, &answers);
     answers_deinit(&answers);
     return outcome;

@@ -215,19 +215,6 @@ static void fill_table(struct table *table, const struct list *list, const json_
     }
 }
 
-/* A new array of the names of the nodes whose version does not count usage. */
-static json_t *older_nodes(const struct answers *answers)
-{
-    json_t *older = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        const json_t *json = answers->items[i].json;
-        if (json != NULL && json_object_get(json, "models") == NULL) {
-            json_array_append_new(older, json_string(answers->items[i].node));
-        }
-    }
-    return older;
-}
-
 /* This goes to stderr, so that no script takes it for a row. */
 static void print_unreported(const json_t *tenants)
 {
@@ -242,15 +229,6 @@ static void print_unreported(const json_t *tenants)
     }
 }
 
-static void print_verdict(const struct answers *answers, const json_t *older)
-{
-    struct gv_json_list names = gv_json_join(older, SIZE_MAX);
-    print_verdict_line(answers, "%susage at %zu nodes, since each was started%s%s",
-                       answers->silent + json_array_size(older) > 0 ? "PARTIAL: " : "",
-                       answers->answered - json_array_size(older),
-                       names.text[0] != '\0' ? "; too old to count it: " : "", names.text);
-}
-
 /* The selection is of the last table: the tenants, or the keys of one. */
 static enum outcome show(const struct context *context, const struct answers *answers)
 {
@@ -258,7 +236,7 @@ static enum outcome show(const struct context *context, const struct answers *an
     struct table tables[LIST_COUNT];
     json_t *providers = add_up_providers(answers);
     bool has_providers = json_array_size(providers) > 0;
-    json_t *sums = json_pack("{s:o, s:o}", "older", older_nodes(answers), "providers", providers);
+    json_t *sums = json_pack("{s:o}", "providers", providers);
     json_t *rows = NULL;
     for (size_t i = 0; i < count; i++) {
         rows = add_up(answers, lists[i].source, lists[i].column);
@@ -279,7 +257,8 @@ static enum outcome show(const struct context *context, const struct answers *an
         if (context->headers) {
             print_unreported(json_object_get(sums, "tenants"));
         }
-        print_verdict(answers, json_object_get(sums, "older"));
+        print_verdict_line(answers, "%susage at %zu nodes, since each was started",
+                           answers->silent > 0 ? "PARTIAL: " : "", answers->answered);
     }
     for (size_t i = 0; i < count; i++) {
         table_deinit(&tables[i]);
@@ -301,7 +280,7 @@ enum outcome tenants_command(const struct context *context)
     }
     char *path = request_path_with("/grapevine/v1/tenants", "tenant",
                                    context->arg_count > 0 ? context->args[0] : NULL);
-    ask_each(context, (struct question){.path = path, .is_recent = true}, &answers);
+    ask_each(context, (struct question){.path = path}, &answers);
     free(path);
     outcome = show(context, &answers);
     answers_deinit(&answers);

@@ -154,7 +154,7 @@ static const json_t *find(const json_t *list, const char *url)
 }
 
 /* Why the verb makes no sense for this worker, which may be NULL; NULL: it does. */
-static const char *objection(const struct verb *verb, const json_t *list, const json_t *known)
+static const char *objection(const struct verb *verb, const json_t *known)
 {
     bool is_leaving = strcmp(text_of(known, "reason"), "removed") == 0;
     if (is_add(verb)) {
@@ -169,10 +169,7 @@ static const char *objection(const struct verb *verb, const json_t *list, const 
     if (verb->goal == GOAL_REMOVED) {
         return NULL;
     }
-    return worker_list_is_old(list)
-               ? "the node is too old for that; upgrade it, or remove and add the worker"
-           : is_leaving ? "it was removed; add it again"
-                        : NULL;
+    return is_leaving ? "it was removed; add it again" : NULL;
 }
 
 static void print_notes(const struct verb *verb, const json_t *list, const json_t *known)
@@ -191,7 +188,7 @@ static enum outcome change(const struct context *context, const struct verb *ver
                            const json_t *list, struct gv_worker *target)
 {
     const json_t *known = find(list, target->url);
-    const char *why = objection(verb, list, known);
+    const char *why = objection(verb, known);
     if (why != NULL) {
         print_error("cannot %s %s: %s", verb->name, target->url, why);
         return OUTCOME_USAGE;

@@ -23,7 +23,4 @@ enum outcome worker_wait(const struct context *context, const char *url, enum wo
 /** Is this element of /grapevine/v1/workers the worker at `url`, or a rank of that engine? */
 bool worker_is_at(const json_t *worker, const char *url);
 
-/** Does this answer to /grapevine/v1/workers come from a version that cannot drain? */
-bool worker_list_is_old(const json_t *list);
-
 #endif

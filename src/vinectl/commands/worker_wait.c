@@ -25,7 +25,7 @@ struct round {
     bool is_hopeless;         /* waiting does not change that */
     bool is_listed;           /* by any node */
     uint64_t in_flight;
-    size_t node_count, old_count;
+    size_t node_count;
     bool only_lacks_answers; /* the goal is reached on the nodes that answered */
     struct answers answers;  /* owned */
 };
@@ -34,11 +34,6 @@ bool worker_is_at(const json_t *worker, const char *url)
 {
     return strcmp(text_of(worker, "url"), url) == 0 ||
            strcmp(text_of(worker, "dp_base_url"), url) == 0;
-}
-
-bool worker_list_is_old(const json_t *list)
-{
-    return json_object_get(list, "saves_workers") == NULL;
 }
 
 static void add_worker(struct round *round, const struct answer *answer, const json_t *worker,
@@ -51,17 +46,9 @@ static void add_worker(struct round *round, const struct answer *answer, const j
     if (is_reached || round->is_hopeless) {
         return;
     }
-    if (goal == GOAL_DRAINED && worker_list_is_old(answer->json)) {
-        round->is_hopeless = true;
-        snprintf(round->missing, TEXT_BYTES,
-                 "node %s is too old to drain, and goes on sending requests; upgrade it, or use "
-                 "`vinectl workers remove`",
-                 answer->node);
-    } else {
-        round->is_hopeless = goal == GOAL_READY && strcmp(status, "failed") == 0;
-        snprintf(round->missing, TEXT_BYTES, "it is %s on node %s%s%s", status, answer->node,
-                 reason[0] != '\0' ? ": " : "", reason);
-    }
+    round->is_hopeless = goal == GOAL_READY && strcmp(status, "failed") == 0;
+    snprintf(round->missing, TEXT_BYTES, "it is %s on node %s%s%s", status, answer->node,
+             reason[0] != '\0' ? ": " : "", reason);
 }
 
 static void add_node(struct round *round, const struct answer *answer, const char *url,
@@ -84,7 +71,6 @@ static void add_node(struct round *round, const struct answer *answer, const cha
     }
     round->is_listed |= is_listed;
     round->in_flight = in_flight > round->in_flight ? in_flight : round->in_flight;
-    round->old_count += worker_list_is_old(answer->json);
     round->node_count += 1;
 }
 
@@ -97,10 +83,6 @@ static void check_empty(struct round *round, enum worker_goal goal)
                  round->in_flight == 1 ? "request is" : "requests are");
     } else if (goal == GOAL_REMOVED && round->is_listed) {
         snprintf(round->missing, TEXT_BYTES, "it is still listed");
-    } else if (round->old_count == round->node_count) {
-        round->is_hopeless = true;
-        snprintf(round->missing, TEXT_BYTES,
-                 "the nodes are too old to count the requests of a removed worker; ask the engine");
     }
 }
 

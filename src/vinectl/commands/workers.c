@@ -98,7 +98,7 @@ static void add_store_column(struct table *table, const json_t *store)
     table_text(table, text);
 }
 
-/* "32768 (engine)". A value may be unknown, and nodes up to 0.5.0 send none. */
+/* "32768 (engine)". A value may be unknown. */
 static void add_estimate(struct table *table, const json_t *estimate, const char *member,
                          const char *unit)
 {

@@ -213,7 +213,6 @@ static void settings_are_listed_set_and_unset_on_all_nodes(void)
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "set", "balance-abs-threshold", "many")), 2);
     CU_ASSERT_TRUE(said("balance-abs-threshold: 'many' is not a whole number in 0..4294967295"));
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "unset", "balance-abs-threshold")), 0);
-    /* Nodes of older versions only know the word in lower case. */
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "set", "log-level", "INFO")), 0);
     CU_ASSERT_TRUE(said("log-level: set to info"));
     CU_ASSERT_EQUAL(run(port, ARGS("settings", "change")), 2);

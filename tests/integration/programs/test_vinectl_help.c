@@ -108,9 +108,8 @@ static void an_unknown_topic_gets_an_error_that_lists_the_topics(void)
     CU_ASSERT_EQUAL(run(NO_NODE, ARGS("--help=")), 2);
     CU_ASSERT_EQUAL(run(NO_NODE, ARGS("help", "\033[2J")), 2);
     CU_ASSERT_PTR_NULL(strchr(all, '\033'));
-    /* A word beside --help has never made the command fail. */
-    CU_ASSERT_EQUAL(run(NO_NODE, ARGS("nothing", "-h")), 0);
-    CU_ASSERT_EQUAL(run(NO_NODE, ARGS("--help", "nothing")), 0);
+    CU_ASSERT_EQUAL(run(NO_NODE, ARGS("nothing", "-h")), 2);
+    CU_ASSERT_EQUAL(run(NO_NODE, ARGS("--help", "nothing")), 2);
     CU_ASSERT(printed("'nothing' is not a topic"));
     for (size_t list = 0; list < sizeof lists / sizeof lists[0]; list++) {
         for (size_t i = 0; i < lists[list].count; i++) {

@@ -18,8 +18,7 @@ const QUEUE_COLUMNS = [
   column('text', 'Reason', ({ reason, why }) => (reason ? [reason, note(why)] : UNKNOWN)),
 ];
 
-// Behind a load balancer the overview may come from an older node, which has no admission.
-export function showQueues({ admission: { note: text = '', queues = [] } = {} }) {
+export function showQueues({ admission: { note: text = '', queues = [] } }) {
   byId('waiting').hidden = !text && queues.length === 0;
   byId('queues-frame').hidden = queues.length === 0;
   setText('admission', text);

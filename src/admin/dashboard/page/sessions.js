@@ -10,8 +10,7 @@ const COLUMNS = [
   ...STATES.map(([state, title]) => figure(title, (counts) => counts[state], whole)),
 ];
 
-// Behind a load balancer the overview may come from an older node, which counts no sessions.
-export function showSessions({ sessions = {}, nodes }) {
+export function showSessions({ sessions, nodes }) {
   byId('conversations').hidden = totalOf(sessions) === 0;
   setText('sessions-note', sessions.node_count < nodes.length ? `Counted at only ${sessions.node_count} of ${nodes.length} nodes. ` : '');
   showTable('sessions', COLUMNS, row(COLUMNS, sessions));

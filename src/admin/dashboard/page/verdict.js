@@ -15,8 +15,7 @@ const card = ({ level, title, count, since_ms, evidence, culprit, remedy }, atMs
   element('h2', {}, title, more(count)), ' ', element('span', { class: 'since' }, since(since_ms, atMs)),
   element('dl', {}, fact('Why', evidence, 'evidence'), fact('Who', culprit, 'culprit'), fact('What to do', remedy, 'remedy')));
 
-// Behind a load balancer the overview may come from an older node, whose alarms have only a text.
-const line = ({ level, text, title = text, count, evidence, culprit, remedy }) => element('li', {}, badge(level), ` ${title}`, more(count),
+const line = ({ level, title, count, evidence, culprit, remedy }) => element('li', {}, badge(level), ` ${title}`, more(count),
   note(remedy && withCode([evidence, culprit, remedy].filter(Boolean).join(' '))));
 
 export function showVerdict(tone, state, summary, { alarms = [], atMs } = {}) {
@@ -30,7 +29,7 @@ export function showVerdict(tone, state, summary, { alarms = [], atMs } = {}) {
 }
 
 export function showState(overview) {
-  const verdict = overview.verdict ?? (overview.saturated && overview.state === 'healthy' ? 'saturated' : overview.state);
+  const verdict = overview.verdict;
   const silent = overview.nodes.filter(({ traffic }) => !traffic).length;
   const gap = silent > 0 ? `; incomplete: no figures from ${silent} of ${overview.nodes.length} nodes` : '';
   showVerdict(overview.failing ? 'bad' : toneOf(verdict), sentence(verdict), overview.summary + gap, overview);
