@@ -51,13 +51,12 @@ static enum gv_err write_head(const struct connection *connection, struct gv_res
                               struct gv_buf *head)
 {
     enum gv_problem problem = response->problem;
-    enum gv_problem_codes codes = connection->set->parts->shared->config->error_code_set;
     enum gv_err err = gv_writer_status(head, problem != GV_PROBLEM_NONE ? gv_problem_status(problem)
                                                                         : response->status);
     if (err == GV_OK && problem != GV_PROBLEM_NONE) {
         gv_buf_clear(&response->body);
-        err = gv_problem_body(problem, codes, response->detail, &response->body);
-        err = err == GV_OK ? gv_problem_lines(problem, codes, head) : err;
+        err = gv_problem_body(problem, response->detail, &response->body);
+        err = err == GV_OK ? gv_problem_lines(problem, head) : err;
     } else if (err == GV_OK && response->content_type != NULL) {
         err = gv_writer_header(head, gv_slice_text("Content-Type"),
                                gv_slice_text(response->content_type));

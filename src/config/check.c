@@ -13,7 +13,6 @@
 #include "grapevine/base/network.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
-#include "grapevine/http/problem.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/routing/policy/policy.h"
 #include "grapevine/routing/workers/kv_ports.h"
@@ -317,16 +316,6 @@ static void check_headers(struct gv_loading *loading)
         gv_config_is_off(loading, "hold-tool-calls", config->hold_tool_calls);
 }
 
-static void check_error_codes(struct gv_loading *loading)
-{
-    struct gv_config *config = loading->config;
-    bool is_old = strcmp(config->error_codes, "0.1") == 0;
-    config->error_code_set = is_old ? GV_PROBLEM_CODES_0_1 : GV_PROBLEM_CODES_0_2;
-    if (!is_old && strcmp(config->error_codes, "0.2") != 0) {
-        gv_config_error(loading, "--error-codes: '%s' is neither 0.1 nor 0.2", config->error_codes);
-    }
-}
-
 static void check_tenant_path(struct gv_loading *loading, const char *text)
 {
     const struct gv_config_list *for_operators = &loading->config->open_engine_paths;
@@ -576,7 +565,6 @@ void gv_config_check(struct gv_loading *loading)
     check_access(loading);
     gv_config_check_trace(loading);
     check_headers(loading);
-    check_error_codes(loading);
     check_paths(loading);
     check_tenants(loading);
     gv_config_check_terms(loading);

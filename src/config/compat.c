@@ -8,10 +8,14 @@
  *     that says what to do instead if the user relies on it; --compat=warn makes it a note.
  *   - a short form for several settings: flags[], too.
  *
+ * flags[] also has the options that were removed from this program.
+ *
  * words[] has values that have another name here, and unbounded[] the options for which they take
  * numbers beyond our range.
  */
 #include "config/config_internal.h"
+
+#include "grapevine/config/variable.h"
 
 #include <stddef.h>
 #include <string.h>
@@ -176,6 +180,13 @@ static const char always_recovers[] =
     "unready workers get no requests, and get them again when they are ready";
 
 static const struct gv_compat flags[] = {
+    /* Removed options. --print-config of 0.7.0 has written the default into people's files. */
+    {.names = "error-codes",
+     .variable = "GRAPEVINE_ERROR_CODES",
+     .kind = GV_COMPAT_ERROR,
+     .harmless = "0.2",
+     .text = "remove it; clients always get the codes of docs/reference/errors.md"},
+
     /* short forms */
     {.names = "vllm-pd-disaggregation",
      .kind = GV_COMPAT_SETTINGS,
@@ -323,12 +334,37 @@ const struct gv_compat *gv_compat_find(struct gv_slice name)
     return NULL;
 }
 
-bool gv_compat_is_harmless(const struct gv_compat *compat, const char *value)
+void gv_compat_take(struct gv_loading *loading, const struct gv_compat *compat, const char *named,
+                    struct gv_slice value)
 {
-    return compat->harmless != NULL && has_name(compat->harmless, gv_slice_text(value));
+    /* A limit of -1 means no limit, which is what a router without this option does. */
+    bool is_harmless =
+        gv_slice_is(value, "-1") || (compat->harmless != NULL && has_name(compat->harmless, value));
+    if (compat->kind == GV_COMPAT_SETTINGS) {
+        gv_compat_apply(loading, is_harmless ? NULL : compat->text);
+    } else if (compat->kind == GV_COMPAT_NOTE || is_harmless) {
+        gv_config_notice(loading, "%s has no effect: %s", named, compat->text);
+    } else if (loading->compat_warns) {
+        gv_config_notice(loading, "%s is not supported and is ignored: %s", named, compat->text);
+    } else {
+        gv_config_error(loading, "%s is not supported: %s (--compat=warn ignores it)", named,
+                        compat->text);
+    }
 }
 
 /* ---- commands and variables ---- */
+
+void gv_compat_take_variables(struct gv_loading *loading, char **environment)
+{
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        const char *name = flags[i].variable;
+        const char *text = name != NULL ? gv_config_variable(environment, name) : NULL;
+        struct gv_slice value = gv_variable_unquote(gv_slice_text(text != NULL ? text : ""));
+        if (value.len > 0) {
+            gv_compat_take(loading, &flags[i], name, value);
+        }
+    }
+}
 
 bool gv_compat_is_start(const char *word)
 {

@@ -232,6 +232,8 @@ struct gv_compat {
     const char *names; /* without dashes, separated by spaces */
     enum gv_compat_kind kind;
     bool is_switch; /* takes no value */
+    /* Of an option that we have removed, which is also a key of the file; otherwise NULL. */
+    const char *variable;
     const char
         *harmless;    /* values that ask for what happens anyway, separated by spaces; or NULL */
     const char *text; /* why, or what to do instead; or settings: "dp-aware=true;threads=2" */
@@ -240,8 +242,12 @@ struct gv_compat {
 /** Find such a flag by its name without dashes; NULL: there is none. */
 const struct gv_compat *gv_compat_find(struct gv_slice name);
 
-/** Does `value` ask for nothing that is missing here? */
-bool gv_compat_is_harmless(const struct gv_compat *compat, const char *value);
+/** Apply, note or refuse such a flag. `named` is how the user has given it. */
+void gv_compat_take(struct gv_loading *loading, const struct gv_compat *compat, const char *named,
+                    struct gv_slice value);
+
+/** The same for the variables of options that were removed. */
+void gv_compat_take_variables(struct gv_loading *loading, char **environment);
 
 /** The option that another router calls `name`; NULL: there is none. */
 const struct gv_option *gv_compat_option(struct gv_slice name);

@@ -259,6 +259,18 @@ static bool skip_value(struct reading *reading)
     return depth == 0;
 }
 
+static bool read_removed(struct reading *reading, const struct gv_compat *compat)
+{
+    char key[GV_OPTION_NAME_BYTES];
+    (void)snprintf(key, sizeof key, "%s", scalar(reading));
+    if (!skip_value(reading)) {
+        return false;
+    }
+    bool is_scalar = reading->event.type == YAML_SCALAR_EVENT;
+    gv_compat_take(reading->loading, compat, key, gv_slice_text(is_scalar ? scalar(reading) : ""));
+    return true;
+}
+
 static bool read_pair(struct reading *reading)
 {
     if (reading->event.type != YAML_SCALAR_EVENT) {
@@ -267,7 +279,11 @@ static bool read_pair(struct reading *reading)
     }
     struct gv_slice name = gv_slice_text(scalar(reading));
     const struct gv_option *option = gv_option_find(name);
+    const struct gv_compat *compat = gv_compat_find(name);
     char what[256];
+    if (compat != NULL && compat->variable != NULL) {
+        return read_removed(reading, compat);
+    }
     if (option == NULL) {
         const char *nearest = gv_option_nearest(name);
         const struct gv_option *near_option =

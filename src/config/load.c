@@ -206,27 +206,15 @@ static void report_unknown(struct gv_loading *loading, struct gv_slice name)
 static int read_unsupported(struct gv_loading *loading, const struct command_line *line, int at,
                             struct gv_slice name, bool has_value)
 {
-    int width = (int)name.len;
-    const char *text = (const char *)name.data;
     const struct gv_compat *compat = gv_compat_find(name);
     if (compat == NULL) {
         report_unknown(loading, name);
         return skip_values(line, at, has_value);
     }
-    /* A limit of -1 means no limit, which is what a router without this option does. */
-    const char *value = compat->is_switch ? "" : value_at(line, at);
-    bool is_harmless = strcmp(value, "-1") == 0 || gv_compat_is_harmless(compat, value);
-    if (compat->kind == GV_COMPAT_SETTINGS) {
-        gv_compat_apply(loading, is_harmless ? NULL : compat->text);
-    } else if (compat->kind == GV_COMPAT_NOTE || is_harmless) {
-        gv_config_notice(loading, "--%.*s has no effect: %s", width, text, compat->text);
-    } else if (loading->compat_warns) {
-        gv_config_notice(loading, "--%.*s is not supported and is ignored: %s", width, text,
-                         compat->text);
-    } else {
-        gv_config_error(loading, "--%.*s is not supported: %s (--compat=warn ignores it)", width,
-                        text, compat->text);
-    }
+    char named[GV_OPTION_NAME_BYTES + 2];
+    (void)snprintf(named, sizeof named, "--%.*s", (int)name.len, (const char *)name.data);
+    gv_compat_take(loading, compat, named,
+                   gv_slice_text(compat->is_switch ? "" : value_at(line, at)));
     return compat->is_switch ? at : skip_values(line, at, has_value);
 }
 
@@ -322,6 +310,7 @@ static void read_environment(struct gv_loading *loading, char **environment)
 {
     gv_config_check_variables(loading, environment);
     read_foreign_variables(loading, environment);
+    gv_compat_take_variables(loading, environment);
     size_t count;
     const struct gv_option *table = gv_option_table(&count);
     for (size_t i = 0; i < count; i++) {
@@ -402,10 +391,7 @@ static enum gv_config_outcome print_help(struct gv_loading *loading,
                                          const struct command_line *line)
 {
     if (line->topic != NULL) {
-        /* Releases up to 0.4.0 ignore a word behind --help and exit with 0, which scripts may rely
-         * on. So only --help=TOPIC fails for an unknown topic. */
-        bool is_printed = gv_config_print_topic(loading, line->topic);
-        return is_printed || line->command != COMMAND_TOPIC ? GV_CONFIG_DONE : GV_CONFIG_BAD;
+        return gv_config_print_topic(loading, line->topic) ? GV_CONFIG_DONE : GV_CONFIG_BAD;
     }
     enum gv_err err = line->command == COMMAND_HELP ? gv_config_print_help(loading->out)
                                                     : gv_config_print_brief_help(loading->out);

@@ -280,7 +280,7 @@ void gv_config_check_terms(struct gv_loading *loading)
                     config->enable_rl ? "admission=off;worker-freeze-timeout-secs=0" : NULL);
     config->admission_off = gv_config_is_off(loading, "admission", config->admission);
     config->rank_routing_off = gv_config_is_off(loading, "rank-routing", config->rank_routing);
-    /* No error, because version 0.2.0 took any value under SMG's name of this option. */
+    /* No error, because 0.7.0 starts with any value, also under SMG's name of this option. */
     if (config->max_class[0] != '\0' && strcmp(config->max_class, "auto") != 0 &&
         gv_terms_class(gv_slice_text(config->max_class)) == GV_PRIORITY_COUNT) {
         gv_config_notice(loading,

@@ -58,27 +58,12 @@ const char *gv_problem_code(enum gv_problem problem)
     return row_of(problem)->code;
 }
 
-const char *gv_problem_client_code(enum gv_problem problem, enum gv_problem_codes codes)
-{
-    static const char *const renamed[GV_PROBLEM_COUNT] = {
-        [GV_PROBLEM_BAD_JSON] = "invalid_json",
-        [GV_PROBLEM_BAD_FIELD] = "invalid_type",
-        [GV_PROBLEM_NO_ROUTE] = "unknown_url",
-        [GV_PROBLEM_QUEUE_TIMEOUT] = "admission_queue_timeout",
-        [GV_PROBLEM_BODY_TOO_BIG] = "request_body_too_large",
-        [GV_PROBLEM_TOO_MANY] = "admission_queue_full",
-    };
-    const char *code = gv_problem_code(problem);
-    return codes == GV_PROBLEM_CODES_0_2 && renamed[problem] != NULL ? renamed[problem] : code;
-}
-
 const char *gv_problem_text(enum gv_problem problem)
 {
     return row_of(problem)->text;
 }
 
-enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes,
-                            const char *detail, struct gv_buf *out)
+enum gv_err gv_problem_body(enum gv_problem problem, const char *detail, struct gv_buf *out)
 {
     const struct row *row = row_of(problem);
     TRY(gv_buf_append_text(out, "{\"error\":{\"message\":\""));
@@ -91,7 +76,7 @@ enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes
         TRY(gv_buf_append_format(out, "; %s", advices[problem]));
     }
     TRY(gv_buf_append_format(out, "\",\"type\":\"%s\",\"code\":\"%s\",\"param\":null", row->type,
-                             gv_problem_client_code(problem, codes)));
+                             gv_problem_code(problem)));
     if (problem == GV_PROBLEM_THREAD) { /* Anthropic's SDKs look for the code here */
         TRY(gv_buf_append_format(out, ",\"details\":{\"error_code\":\"%s\"}", row->code));
     }
@@ -99,12 +84,11 @@ enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes
     return gv_buf_append_text(out, "},\"type\":\"error\"}");
 }
 
-enum gv_err gv_problem_lines(enum gv_problem problem, enum gv_problem_codes codes,
-                             struct gv_buf *out)
+enum gv_err gv_problem_lines(enum gv_problem problem, struct gv_buf *out)
 {
     TRY(gv_writer_header(out, gv_slice_text("Content-Type"), gv_slice_text("application/json")));
     TRY(gv_writer_header(out, gv_slice_text("X-SMG-Error-Code"),
-                         gv_slice_text(gv_problem_client_code(problem, codes))));
+                         gv_slice_text(gv_problem_code(problem))));
     if (problem == GV_PROBLEM_TOO_MANY || problem == GV_PROBLEM_QUEUE_TIMEOUT ||
         problem == GV_PROBLEM_STARTING || problem == GV_PROBLEM_DRAINING) {
         TRY(gv_writer_header(out, gv_slice_text("Retry-After"), gv_slice_text(RETRY_AFTER_S)));
@@ -112,22 +96,22 @@ enum gv_err gv_problem_lines(enum gv_problem problem, enum gv_problem_codes code
     return GV_OK;
 }
 
-static enum gv_err append_head(enum gv_problem problem, enum gv_problem_codes codes,
-                               size_t body_bytes, bool close, struct gv_buf *out)
+static enum gv_err append_head(enum gv_problem problem, size_t body_bytes, bool close,
+                               struct gv_buf *out)
 {
     TRY(gv_writer_status(out, gv_problem_status(problem)));
-    TRY(gv_problem_lines(problem, codes, out));
+    TRY(gv_problem_lines(problem, out));
     return gv_writer_end_head(out, body_bytes, close);
 }
 
-enum gv_err gv_problem_response(enum gv_problem problem, enum gv_problem_codes codes,
-                                const char *detail, bool close, struct gv_buf *out)
+enum gv_err gv_problem_response(enum gv_problem problem, const char *detail, bool close,
+                                struct gv_buf *out)
 {
     struct gv_buf body;
     gv_buf_init(&body, out->kind, out->max_bytes);
-    enum gv_err err = gv_problem_body(problem, codes, detail, &body);
+    enum gv_err err = gv_problem_body(problem, detail, &body);
     if (err == GV_OK) {
-        err = append_head(problem, codes, body.len, close, out);
+        err = append_head(problem, body.len, close, out);
     }
     if (err == GV_OK) {
         err = gv_buf_append(out, gv_buf_slice(&body));

@@ -70,8 +70,7 @@ static enum gv_err open_one(const struct gv_tls_options *options, struct gv_tls 
 static enum gv_err write_plain_answer(struct gv_node *node)
 {
     gv_buf_init(&node->plain_answer, GV_MEM_GENERAL, PLAIN_ANSWER_MAX);
-    enum gv_err err = gv_problem_response(GV_PROBLEM_NEEDS_TLS, node->config->error_code_set, NULL,
-                                          true, &node->plain_answer);
+    enum gv_err err = gv_problem_response(GV_PROBLEM_NEEDS_TLS, NULL, true, &node->plain_answer);
     return err == GV_OK ? gv_buf_append(&node->plain_answer, gv_slice_of("", 1)) : err;
 }
 

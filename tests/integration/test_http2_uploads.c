@@ -184,7 +184,7 @@ static void upload_that_becomes_too_large_is_refused(void)
     close(worker);
     end(1);
     CU_ASSERT_EQUAL(gv_capture_lines(" access ", "path=" PATH, "worker=http"), 1);
-    CU_ASSERT_EQUAL(gv_capture_lines("status=413", "outcome=payload_too_large", "=HTTP/2"), 1);
+    CU_ASSERT_EQUAL(gv_capture_lines("status=413", "outcome=request_body_too_large", "=HTTP/2"), 1);
     gv_capture_close();
     free(bytes);
 }

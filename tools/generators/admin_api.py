@@ -53,7 +53,7 @@ while the data port is saturated, and on its data port (`--port`). Workers, mode
 cluster, so any node may be asked to change them.
 
 Later versions add fields to responses and never rename one. `HEAD` works wherever `GET` does. Bodies are JSON, of up to
-8 MiB on the admin port. Error codes are named as clients get them without `--error-codes`."""
+8 MiB on the admin port."""
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ Above one place where such a code is sent stands:
 import re
 from collections import defaultdict
 
-from generators.c_source import refuse, sentence, source, sources, string, x_rows
+from generators.c_source import refuse, sentence, sources, string, x_rows
 from generators.page import Tree, heading, paragraph, table
 
 DESCRIPTION = re.compile(r"(\w+)(?: \((.+?)\))?: (.+) Remedy: (.+)")
@@ -20,7 +20,8 @@ SENT = re.compile(r'\bgv_response_error\(\s*response,([^,]+),\s*"(\w+)"|"code",\
 INTRODUCTION = """Look up the `code` of an error that a node has sent.
 [troubleshooting.md](../monitor/troubleshooting.md)
 starts from the symptom instead. An error has the form of OpenAI's errors, and the header `X-SMG-Error-Code` repeats its
-code. The message often adds a detail, such as the worker or the limit."""
+code. So does `outcome` in the access log and in metrics. The message often adds a detail, such as the
+worker or the limit."""
 EXAMPLE = """```json
 {"error": {"message": "the body names no model", "type": "invalid_request_error",
            "code": "missing_model", "param": null}, "type": "error"}
@@ -30,24 +31,19 @@ EXAMPLE = """```json
 OTHERS = """An error without that header is usually the engine's own, passed on as it was sent. A stream that has begun
 has the status 200 and [ends with an error event and an abort](../features/failover.md); `gv_stream_cuts_total` in
 [metrics.md](metrics.md) lists the reasons."""
-RENAMED = """Some codes have had the names of SMG since version 0.2.0. The name of version 0.1.0 stands in brackets:
-logs and metrics always use it, and clients get it from a node with `--error-codes 0.1`."""
 ADMIN = """These codes come without the header. Unless the row says otherwise, the body has SMG's form for the [admin
 API](admin-api.md): `{"error": "TEXT", "code": "CODE"}`."""
 
 
 def problem_rows(tree: Tree, faults: list[str]) -> list[list[str]]:
-    code = source(tree, "src/http/problem.c").code
-    renamed = dict(re.findall(r'\[GV_PROBLEM_(\w+)\] = "(\w+)"', code[code.index("renamed[") :]))
     rows = []
     for name, status, *texts in x_rows(tree, "GV_PROBLEM_LIST"):
-        kind, old, _message, when, remedy = [*map(string, texts), "", ""][:5]
+        kind, code, _message, when, remedy = [*map(string, texts), "", ""][:5]
         if name == "NONE":
             continue
         if not when or not remedy:
-            faults.append(f"error {old} has no description: say in GV_PROBLEM_LIST when it happens and what to do")
-        shown = f"`{renamed[name]}` (`{old}`)" if name in renamed else f"`{old}`"
-        rows.append([status, shown, f"`{kind}`", sentence(when), sentence(remedy)])
+            faults.append(f"error {code} has no description: say in GV_PROBLEM_LIST when it happens and what to do")
+        rows.append([status, f"`{code}`", f"`{kind}`", sentence(when), sentence(remedy)])
     return rows
 
 
@@ -78,7 +74,7 @@ def pages(tree: Tree) -> dict[str, str]:
     problems, others = problem_rows(tree, faults), other_rows(tree, faults)
     refuse(faults)
     text = heading("Error codes", "the table in `include/grapevine/http/problem.h` and the comments `Error` in `src`")
-    text += paragraph(INTRODUCTION) + EXAMPLE + paragraph(OTHERS) + paragraph(RENAMED)
+    text += paragraph(INTRODUCTION) + EXAMPLE + paragraph(OTHERS)
     for title, digit in (("Status 4xx", "4"), ("Status 5xx", "5")):
         rows = sorted((row for row in problems if row[0][0] == digit), key=lambda row: row[0])
         text += f"## {title}\n\n" + table(["Status", "Code", "Type", "When it happens", "What to do"], rows)

@@ -154,8 +154,7 @@ static void refuse_syntax(struct conn *conn)
 {
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, 4096);
-    if (gv_problem_response(gv_parser_problem(conn->parser), GV_PROBLEM_CODES_0_2, NULL, true,
-                            &out) == GV_OK) {
+    if (gv_problem_response(gv_parser_problem(conn->parser), NULL, true, &out) == GV_OK) {
         put(conn, gv_buf_slice(&out));
     }
     gv_buf_deinit(&out);

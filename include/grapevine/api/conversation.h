@@ -23,7 +23,7 @@ struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_s
 
 /**
  * Call this on the result of gv_conversation_find(). The canonical prompt has a "uuid" in place of
- * its media, and pads their addresses, but nodes up to 0.4.0 assign a conversation by the parts as
+ * its media, and pads their addresses, but nodes of 0.7.0 assign a conversation by the parts as
  * they are sent. If `*opening` has such a part, `body` is read again into `text`, and `*opening`
  * then points there. `*lacks_media` is set if the
  * client has left the content out, so that the opening differs from that of the first turn.

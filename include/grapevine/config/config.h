@@ -84,7 +84,6 @@ struct gv_config {
     size_t tenant_terms_count;
     struct gv_tenant_allowlist *allowlists; /* owned; see tenant_models.h */
     size_t allowlist_count;
-    uint32_t error_code_set; /* `error_codes` as an enum gv_problem_codes */
     uint32_t header_policy_strict;
     enum gv_admin_access admin_access_mode;
     /* Keys of clients, tenants or operators are configured. It stays true if all are revoked. */

@@ -40,8 +40,8 @@ struct gv_limit_rule {
 };
 
 /** Does rate_limit.h count the rates of tenants with a key? It does for every list that a node of
- * 0.2.0 can have, so that old and new nodes share them. A longer list is made into rules as a
- * whole. */
+ * 0.7.0 counts there, so that old and new nodes share them. A longer list is made into rules
+ * as a whole. */
 bool gv_limit_rules_use_rate_limiter(const struct gv_config *config);
 
 /** Set the limits of `charge` and their count. `has_rate_limit`: the tenant has a rate of its own

@@ -5,7 +5,7 @@
  *     {"error":{"message":"...","type":"...","code":"...","param":null},"type":"error"}
  * The header X-SMG-Error-Code repeats the code, and Retry-After is set where a retry can succeed.
  * The codes are a public interface: new ones may be added, and those of the table never change.
- * Logs have these; clients get those of an enum gv_problem_codes (docs/deploy/upgrades.md). Pure.
+ * Responses, logs and metrics have the same code. Pure.
  */
 #ifndef GV_HTTP_PROBLEM_H
 #define GV_HTTP_PROBLEM_H
@@ -42,10 +42,10 @@
     X(BAD_TARGET, 400, "invalid_request_error", "bad_target", "the request target is malformed",   \
       "The path or query of the request is malformed.",                                            \
       "Percent-encode special characters in the URL.")                                             \
-    X(BAD_JSON, 400, "invalid_request_error", "json_parse_error", "the body is not valid JSON",    \
+    X(BAD_JSON, 400, "invalid_request_error", "invalid_json", "the body is not valid JSON",        \
       "The node has to read the body, and it is not valid JSON.",                                  \
       "Correct the body; check the quoting if it comes from a shell.")                             \
-    X(BAD_FIELD, 400, "invalid_request_error", "invalid_field",                                    \
+    X(BAD_FIELD, 400, "invalid_request_error", "invalid_type",                                     \
       "the body has a value of the wrong type",                                                    \
       "The body is not a JSON object, `model` is not a string, or a field for the admin API has "  \
       "a wrong type or value.",                                                                    \
@@ -81,7 +81,7 @@
       "--open-engine-paths lists it",                                                              \
       "The path can change an engine for its other clients, as `/sleep` does.",                    \
       "Ask the engine itself, or open the path for operators with --open-engine-paths.")           \
-    X(NO_ROUTE, 404, "invalid_request_error", "unknown_path", "there is no such path",             \
+    X(NO_ROUTE, 404, "invalid_request_error", "unknown_url", "there is no such path",              \
       "The node has no such route, the path belongs to another port, or `--forward-paths known` "  \
       "keeps it from the workers.",                                                                \
       "Check the path and the port; [paths.md](paths.md) lists the paths.")                        \
@@ -107,7 +107,7 @@
       "--client-body-timeout-secs or --client-body-min-rate.",                                     \
       "Check that the network passes large packets (MTU) and that `Content-Length` is not "        \
       "larger than the body, or relax these options.")                                             \
-    X(QUEUE_TIMEOUT, 408, "rate_limit_error", "queue_timeout",                                     \
+    X(QUEUE_TIMEOUT, 408, "rate_limit_error", "admission_queue_timeout",                           \
       "the request timed out in the queue; try again later",                                       \
       "The request was queued for --queue-timeout-secs because of --max-concurrent-requests or "   \
       "--rate-limit-tokens-per-second.",                                                           \
@@ -126,7 +126,7 @@
       "`/abort_request` or `/abort_requests` has ended a queued request whose API has no finish "  \
       "reason for that.",                                                                          \
       "Send the request again if its response is still wanted.")                                   \
-    X(BODY_TOO_BIG, 413, "invalid_request_error", "payload_too_large",                             \
+    X(BODY_TOO_BIG, 413, "invalid_request_error", "request_body_too_large",                        \
       "the body is larger than --max-payload-size or the router's memory allows",                  \
       "The body exceeds --max-payload-size, what the node's memory can hold and read, or 8 MiB "   \
       "on a route that the node serves itself.",                                                   \
@@ -156,7 +156,7 @@
       "to get server-sent events",                                                                 \
       "A `GET` has `Upgrade: websocket`.",                                                         \
       "Use plain HTTP with `stream`. Codex does so by itself after this status.")                  \
-    X(TOO_MANY, 429, "rate_limit_error", "too_many_requests",                                      \
+    X(TOO_MANY, 429, "rate_limit_error", "admission_queue_full",                                   \
       "too many requests; try again later",                                                        \
       "The node is at --max-concurrent-requests or --rate-limit-tokens-per-second, and its queue " \
       "of --queue-size is full.",                                                                  \
@@ -273,30 +273,20 @@ enum gv_problem {
     GV_PROBLEM_COUNT
 };
 
-/* The names that clients get, by the version that introduced them (--error-codes). */
-enum gv_problem_codes {
-    GV_PROBLEM_CODES_0_2 = 0, /* six have the name that SMG gives them */
-    GV_PROBLEM_CODES_0_1      /* those of the table */
-};
-
-/** The code that clients get; that of gv_problem_code() is for logs. Static. */
-const char *gv_problem_client_code(enum gv_problem problem, enum gv_problem_codes codes);
-
 uint16_t gv_problem_status(enum gv_problem problem);
 const char *gv_problem_code(enum gv_problem problem); /* static */
 const char *gv_problem_text(enum gv_problem problem); /* static */
 
 /** Append the JSON body. Its message is the text, `detail` (may be NULL; it is escaped) and the
  * advice. */
-GV_MUST_USE enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes,
-                                        const char *detail, struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_problem_body(enum gv_problem problem, const char *detail,
+                                        struct gv_buf *out);
 
 /** Append the header lines that describe `problem`, each with its CRLF. */
-GV_MUST_USE enum gv_err gv_problem_lines(enum gv_problem problem, enum gv_problem_codes codes,
-                                         struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_problem_lines(enum gv_problem problem, struct gv_buf *out);
 
 /** Append a complete HTTP/1.1 response. It has "Connection: close" when `close`. */
-GV_MUST_USE enum gv_err gv_problem_response(enum gv_problem problem, enum gv_problem_codes codes,
-                                            const char *detail, bool close, struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_problem_response(enum gv_problem problem, const char *detail, bool close,
+                                            struct gv_buf *out);
 
 #endif

@@ -178,7 +178,7 @@ void gv_settings_api_put(const struct gv_admin_parts *parts, const struct gv_adm
                           "policy that uses it, such as --policy cache_aware, and reload",
                           name, parts->shared->config->policy, parts->shared->node_name);
     } else if (gv_setting_format(name, &settings, value, sizeof value) == GV_OK) {
-        write_setting(parts, name, value, response); /* "info" for "INFO": older nodes want that */
+        write_setting(parts, name, value, response); /* in its usual spelling: "info" for "INFO" */
     }
 }
 

@@ -50,10 +50,10 @@ static const struct wording wordings[] = {
      "Raise the limit, or have the tenant send less. `vinectl tenants` shows its use."},
     {"max_wait_exceeded", "no engine had capacity in time",
      "Add engines, or allow a longer queue time with --max-wait-secs."},
-    {"too_many_requests", "the queue at a node's own limit is full",
+    {"admission_queue_full", "the queue at a node's own limit is full",
      "If the engines have spare capacity, raise --max-concurrent-requests, "
      "--rate-limit-tokens-per-second or --queue-size."},
-    {"queue_timeout", "they waited too long at a node's own limit",
+    {"admission_queue_timeout", "they waited too long at a node's own limit",
      "If the engines have spare capacity, raise --max-concurrent-requests or "
      "--rate-limit-tokens-per-second."},
     {"upstream_timeout", "an engine does not respond in time",

@@ -18,11 +18,11 @@ static const struct gv_api_field fields[] = {
 };
 
 const struct gv_api_spec gv_api_ollama = {
-    .name = "other", /* the label under which releases up to 0.5.0 count these paths */
+    .name = "other", /* the label under which users' queries find these paths */
     .id_prefix = "req-",
     .paths = paths,
     .fields = fields,
-    .passes_other_methods = true, /* for compatibility with version 0.5.0 */
+    .passes_other_methods = true, /* 0.7.0 forwards them, so clients may rely on it */
     .is_cached = true,
     .is_model_optional = true,
     .streams_by_default = true,

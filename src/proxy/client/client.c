@@ -231,8 +231,7 @@ void gv_client_answer(struct gv_client *client, enum gv_problem problem, const c
     struct gv_buf body;
     gv_buf_clear(lines);
     gv_buf_init(&body, GV_MEM_REQUEST, BODY_BYTES_MAX);
-    enum gv_problem_codes codes = client->proxy->shared->config->error_code_set;
-    enum gv_err err = gv_problem_lines(problem, codes, lines);
+    enum gv_err err = gv_problem_lines(problem, lines);
     if (err == GV_OK) {
         err = gv_request_head_date(client->proxy, lines);
     }
@@ -240,7 +239,7 @@ void gv_client_answer(struct gv_client *client, enum gv_problem problem, const c
         err = gv_request_head_lines(client, problem, lines);
     }
     if (err == GV_OK) {
-        err = gv_problem_body(problem, codes, detail, &body);
+        err = gv_problem_body(problem, detail, &body);
     }
     if (err != GV_OK) {
         gv_client_close(client);

@@ -19,11 +19,10 @@ struct gv_pending_call {
     struct gv_local_call call;
     struct gv_proxy *proxy;   /* borrowed; outlives the call */
     struct gv_client *client; /* borrowed; NULL once it has disconnected; used by the loop only */
-    enum gv_problem_codes codes; /* as configured when the call was made */
-    uint16_t status;             /* of the answer */
-    char *content_type;          /* owned; NULL: no body */
-    struct gv_buf headers;       /* owned: lines with CRLF */
-    struct gv_buf body;          /* owned */
+    uint16_t status;          /* of the answer */
+    char *content_type;       /* owned; NULL: no body */
+    struct gv_buf headers;    /* owned: lines with CRLF */
+    struct gv_buf body;       /* owned */
 };
 
 /* ---- on the loop ---- */
@@ -62,7 +61,6 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     struct gv_local_call *call = &pending->call;
     pending->message.kind = GV_MESSAGE_CALL;
     pending->proxy = client->proxy;
-    pending->codes = client->proxy->shared->config->error_code_set;
     gv_buf_init(&pending->headers, GV_MEM_REQUEST, 64 * 1024);
     gv_buf_init(&pending->body, GV_MEM_REQUEST, SIZE_MAX / 2);
     call->method = head->method;
@@ -176,9 +174,8 @@ void gv_local_reply_problem(struct gv_local_call *call, enum gv_problem problem,
     GV_ASSERT(header_count < GV_LOCAL_HEADERS_MAX);
     struct gv_buf body;
     gv_buf_init(&body, GV_MEM_REQUEST, 64 * 1024);
-    enum gv_problem_codes codes = pending_of(call)->codes;
     struct gv_local_header all[GV_LOCAL_HEADERS_MAX] = {
-        {"X-SMG-Error-Code", gv_problem_client_code(problem, codes)}};
+        {"X-SMG-Error-Code", gv_problem_code(problem)}};
     for (size_t i = 0; i < header_count; i++) {
         all[1 + i] = headers[i];
     }
@@ -188,7 +185,7 @@ void gv_local_reply_problem(struct gv_local_call *call, enum gv_problem problem,
         .headers = all,
         .header_count = 1 + header_count,
     };
-    if (gv_problem_body(problem, codes, detail, &body) == GV_OK) {
+    if (gv_problem_body(problem, detail, &body) == GV_OK) {
         answer.body = gv_buf_slice(&body);
     }
     gv_local_reply(call, &answer);

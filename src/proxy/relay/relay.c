@@ -205,8 +205,7 @@ void gv_relay_problem(struct gv_request *request, enum gv_problem problem)
 {
     struct gv_buf body;
     gv_buf_init(&body, GV_MEM_REQUEST, ERROR_BYTES_MAX);
-    if (gv_problem_body(problem, request->proxy->shared->config->error_code_set, request->detail,
-                        &body) != GV_OK) {
+    if (gv_problem_body(problem, request->detail, &body) != GV_OK) {
         gv_buf_clear(&body); /* the event then reports only the status */
     }
     send_as_event(request, gv_problem_status(problem), gv_buf_slice(&body));

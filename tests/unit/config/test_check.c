@@ -37,7 +37,7 @@ static void contradicting_options_are_errors(void)
     refuses(FLAGS("--node-name", "a:b"), "--node-name: 'a:b' may contain only");
 }
 
-static void paths_for_tenants_and_error_codes_are_checked(void)
+static void paths_for_tenants_are_checked(void)
 {
     static const char *const malformed[] = {
         "api/ps", "get:/a", "OPTIONS:/a", "GET:", "/a*", "/*/b", "/a?b"};
@@ -48,9 +48,7 @@ static void paths_for_tenants_and_error_codes_are_checked(void)
     refuses(FLAGS("--open-tenant-paths", "/v1/load_lora_adapter"), "needs the key of an operator");
     refuses(FLAGS("--open-tenant-paths", "/sleep", "--open-engine-paths", "/sleep"),
             "needs the key of an operator");
-    refuses(FLAGS("--error-codes", "0.3"), "is neither 0.1 nor 0.2");
-    load(&run, FLAGS("--open-tenant-paths", "/*", "DELETE:/a/*", "/sleep", "--error-codes", "0.1"),
-         NULL);
+    load(&run, FLAGS("--open-tenant-paths", "/*", "DELETE:/a/*", "/sleep"), NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
     done(&run);
 }
@@ -74,5 +72,5 @@ static void a_mesh_without_keys_stays_on_loopback_by_default(void)
 }
 
 GV_SUITE("config/check", GV_CASE(contradicting_options_are_errors),
-         GV_CASE(paths_for_tenants_and_error_codes_are_checked),
+         GV_CASE(paths_for_tenants_are_checked),
          GV_CASE(a_mesh_without_keys_stays_on_loopback_by_default))

@@ -328,7 +328,39 @@ static void enable_rl_turns_admission_off_unless_that_is_given(void)
     done(&run);
 }
 
-GV_SUITE("config/compat", GV_CASE(no_number_is_too_large_for_a_flag_of_the_three_routers),
+static void expect_advice(struct run *run, enum gv_config_outcome outcome)
+{
+    CU_ASSERT_EQUAL(run->outcome, outcome);
+    CU_ASSERT(has_message(run, "remove it; clients always get the codes"));
+    done(run);
+}
+
+static void a_removed_option_is_an_error_unless_it_has_its_former_default(void)
+{
+    struct run run;
+    load(&run, FLAGS("--error-codes", "0.1"), NULL);
+    expect_advice(&run, GV_CONFIG_BAD);
+    load(&run, FLAGS("--error-codes=0.2"), NULL);
+    expect_advice(&run, GV_CONFIG_RUN);
+    load(&run, FLAGS("--port", "1"), FLAGS("GRAPEVINE_ERROR_CODES=0.1"));
+    expect_advice(&run, GV_CONFIG_BAD);
+    load(&run, FLAGS("--port", "1"), FLAGS("GRAPEVINE_ERROR_CODES=0.2"));
+    expect_advice(&run, GV_CONFIG_RUN);
+
+    static const char *const files[] = {"error_codes: \"0.2\" # default\nport: 1\n",
+                                        "error_codes: 0.1\n", "error_codes: [0.2]\n"};
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        load(&run, FLAGS("--config", write_file(files[i])), NULL);
+        if (i == 0) {
+            CU_ASSERT_EQUAL(run.config.port, 1);
+        }
+        expect_advice(&run, i == 0 ? GV_CONFIG_RUN : GV_CONFIG_BAD);
+        (void)unlink(path);
+    }
+}
+
+GV_SUITE("config/compat", GV_CASE(a_removed_option_is_an_error_unless_it_has_its_former_default),
+         GV_CASE(no_number_is_too_large_for_a_flag_of_the_three_routers),
          GV_CASE(small_numbers_that_work_at_other_routers_are_raised),
          GV_CASE(enable_rl_turns_admission_off_unless_that_is_given),
          GV_CASE(no_flag_of_the_three_routers_is_unknown),

@@ -183,8 +183,7 @@ static void an_unknown_topic_gets_an_error_that_lists_the_topics(void)
         bool is_joined = i % 2 == 0;
         struct run run;
         load(&run, is_joined ? FLAGS(joined) : FLAGS("--help", words[i / 2]), NULL);
-        /* A word behind --help has never made the command fail. */
-        CU_ASSERT_EQUAL(run.outcome, is_joined ? GV_CONFIG_BAD : GV_CONFIG_DONE);
+        CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_BAD);
         CU_ASSERT_EQUAL(run.out.len, 0);
         CU_ASSERT(has_message(&run, "error: --help: '"));
         CU_ASSERT_PTR_NULL(strchr(text_of(&run.err), '\033'));

@@ -28,8 +28,7 @@ static void the_body_has_the_format_of_openai(void)
 {
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, 1024);
-    CU_ASSERT_EQUAL(
-        gv_problem_body(GV_PROBLEM_NO_MODEL, GV_PROBLEM_CODES_0_2, "pool p, model m", &out), GV_OK);
+    CU_ASSERT_EQUAL(gv_problem_body(GV_PROBLEM_NO_MODEL, "pool p, model m", &out), GV_OK);
     CU_ASSERT(gv_slice_is(gv_buf_slice(&out),
                           "{\"error\":{\"message\":\"no worker serves this model: pool p, model m; "
                           "GET /v1/models lists those that are served; the router's "
@@ -58,9 +57,7 @@ static void the_detail_is_escaped_and_valid_utf8(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_buf out;
         gv_buf_init(&out, GV_MEM_BUFFER, 1024);
-        CU_ASSERT_EQUAL(
-            gv_problem_body(GV_PROBLEM_NO_MODEL, GV_PROBLEM_CODES_0_2, rows[i].detail, &out),
-            GV_OK);
+        CU_ASSERT_EQUAL(gv_problem_body(GV_PROBLEM_NO_MODEL, rows[i].detail, &out), GV_OK);
         CU_ASSERT_EQUAL(gv_buf_append(&out, gv_slice_of("", 1)), GV_OK);
         GV_ASSERT_CONTAINS((const char *)gv_buf_slice(&out).data, rows[i].inside);
         gv_buf_deinit(&out);
@@ -101,8 +98,7 @@ static void the_response_is_accepted_by_the_parser(void)
     uint16_t status = 0;
     size_t used = 0;
     gv_buf_init(&out, GV_MEM_BUFFER, 1024);
-    CU_ASSERT_EQUAL(
-        gv_problem_response(GV_PROBLEM_BAD_HOST, GV_PROBLEM_CODES_0_2, NULL, true, &out), GV_OK);
+    CU_ASSERT_EQUAL(gv_problem_response(GV_PROBLEM_BAD_HOST, NULL, true, &out), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_parser_new(GV_PARSER_RESPONSE, limits, &events, &status, &parser),
                           GV_OK);
     CU_ASSERT_EQUAL(gv_parser_feed(parser, gv_buf_slice(&out), &used), GV_OK);
@@ -116,21 +112,8 @@ static void a_full_buffer_is_an_error(void)
 {
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, 200);
-    CU_ASSERT_EQUAL(
-        gv_problem_response(GV_PROBLEM_BAD_HOST, GV_PROBLEM_CODES_0_2, NULL, true, &out),
-        GV_ETOOBIG);
+    CU_ASSERT_EQUAL(gv_problem_response(GV_PROBLEM_BAD_HOST, NULL, true, &out), GV_ETOOBIG);
     gv_buf_deinit(&out);
-}
-
-static void six_codes_have_another_name_since_0_2(void)
-{
-    int renamed_count = 0;
-    for (enum gv_problem problem = 0; problem < GV_PROBLEM_COUNT; problem++) {
-        const char *old = gv_problem_client_code(problem, GV_PROBLEM_CODES_0_1);
-        CU_ASSERT_STRING_EQUAL(old, gv_problem_code(problem));
-        renamed_count += strcmp(old, gv_problem_client_code(problem, GV_PROBLEM_CODES_0_2)) != 0;
-    }
-    CU_ASSERT_EQUAL(renamed_count, 6);
 }
 
 /* Many of them are hard to provoke, so e2e/releases cannot compare them. */
@@ -138,13 +121,14 @@ static void every_code_of_a_release_keeps_its_name_and_status(void)
 {
     static const char released[] =
         "400:bad_http_syntax 400:https_required 400:bad_header 400:bad_host 400:bad_framing "
-        "400:bad_chunk 400:bad_target 400:json_parse_error 400:invalid_field "
+        "400:bad_chunk 400:bad_target 400:invalid_json 400:invalid_type "
         "400:unsupported_value 400:missing_model 401:invalid_api_key 403:forbidden "
-        "403:closed_path 404:unknown_path 404:model_not_found 404:WORKER_NOT_FOUND "
-        "405:method_not_allowed 408:request_timeout 408:queue_timeout 409:WORKER_ALREADY_EXISTS "
-        "409:key_step_refused 413:payload_too_large 414:uri_too_long "
+        "403:closed_path 404:unknown_url 404:model_not_found 404:WORKER_NOT_FOUND "
+        "405:method_not_allowed 408:request_timeout 408:admission_queue_timeout "
+        "409:WORKER_ALREADY_EXISTS "
+        "409:key_step_refused 413:request_body_too_large 414:uri_too_long "
         "415:unsupported_media_type 415:unsupported_content_encoding 417:expectation_failed "
-        "429:too_many_requests 429:tenant_rate_limited 431:header_too_large 500:internal_error "
+        "429:admission_queue_full 429:tenant_rate_limited 431:header_too_large 500:internal_error "
         "501:unsupported_transfer_coding 501:not_implemented 502:upstream_connect_failed "
         "502:upstream_closed 502:upstream_bad_response 502:prefill_failed "
         "503:no_models_available 503:no_workers 503:no_available_workers "
@@ -161,7 +145,6 @@ static void every_code_of_a_release_keeps_its_name_and_status(void)
 }
 
 GV_SUITE("http/problem", GV_CASE(every_code_of_a_release_keeps_its_name_and_status),
-         GV_CASE(six_codes_have_another_name_since_0_2),
          GV_CASE(every_problem_has_status_code_and_message),
          GV_CASE(the_body_has_the_format_of_openai), GV_CASE(the_detail_is_escaped_and_valid_utf8),
          GV_CASE(the_response_is_accepted_by_the_parser), GV_CASE(a_full_buffer_is_an_error))

@@ -45,8 +45,7 @@ enum gv_prefill_sum {
     /* For each enum gv_section: the requests that changed it, and their `change_bytes`. */
     GV_PREFILL_SUM_CHANGES = GV_PREFILL_SUM_AVOIDABLE + GV_LARGER_CACHES,
     GV_PREFILL_SUM_OFFSETS = GV_PREFILL_SUM_CHANGES + GV_SECTION_COUNT,
-    /* For each cause before PARTIAL_BLOCK. Releases up to 0.5.0 lack that one, so NEW includes it.
-     */
+    /* For each cause before PARTIAL_BLOCK. NEW includes that one, as nodes of 0.7.0 expect. */
     GV_PREFILL_SUM_TOKENS = GV_PREFILL_SUM_OFFSETS + GV_SECTION_COUNT,
     /* Cached tokens that the engine has not reported. */
     GV_PREFILL_SUM_PREDICTED = GV_PREFILL_SUM_TOKENS + GV_PREFILL_PARTIAL_BLOCK,
