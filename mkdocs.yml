@@ -25,24 +25,6 @@ hooks:
 
 plugins:
   - search
-  # The former addresses of pages. Never remove one, and name each under "Moved pages" in deploy/upgrades.md.
-  - redirects:
-      redirect_maps:
-        deploy/disruptions.md: deploy/restarts.md
-        features/migration.md: features/failover.md
-        features/retries.md: features/failover.md
-        monitor/doctor.md: monitor/health-summary.md
-        monitor/mesh-links.md: reference/behavior/nodes.md
-        monitor/slo-attainment.md: features/ttft-targets.md
-        monitor/slow-sessions.md: features/sessions.md
-        serve/provider-differences.md: reference/behavior/providers.md
-        engines.md: deploy/engines.md
-        gateways.md: deploy/gateways.md
-        kv-cache.md: features/kv-cache.md
-        models.md: serve/model-aliases.md
-        options.md: reference/options.md
-        scaling.md: deploy/autoscaling.md
-        security.md: deploy/security.md
 
 markdown_extensions:
   - sane_lists

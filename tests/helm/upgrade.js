@@ -50,7 +50,7 @@ describe('the chart of 0.7.0', () => {
   it("gets its volumes by the manual's steps, and loses no request and no state", (t) => underLoad(t, async () => {
     const old = kubelet.ready;
     await assert.rejects(upgrade(), /kubectl -n routers delete statefulset grapevine --cascade=orphan/);
-    const [, steps] = /^```sh\n(kubectl delete statefulset[^]*?)^```/m.exec(readFileSync(`${ROOT}/docs/reference/behavior/version-skew.md`, 'utf8'));
+    const [, steps] = /^```sh\n(kubectl delete statefulset[^]*?)^```/m.exec(readFileSync(`${ROOT}/CHANGELOG.md`, 'utf8'));
     await run('sh', '-ec', `cd "$0"; export KUBECONFIG=/run/kubeconfig; kubectl config set-context try --namespace=routers\n${steps}`, ROOT);
     assert.deepEqual(old.map((pod) => pod.child.exitCode), [0, 0, 0]);
     await expectState();

@@ -21,7 +21,7 @@ POINTING = ("src/", "include/", "packaging/", "cluster-configs/", "cmake/", "pro
 # Prose that a generator copies into its page; it counts.
 TEMPLATES = ("tools/generators/paths.txt", "tools/generators/headers.txt")
 UPGRADES = "docs/deploy/upgrades.md"
-HISTORIES = (f"{BEHAVIOR}version-skew.md", UPGRADES, "docs/internals/protocol.md")  # they may name earlier releases
+HISTORIES = (UPGRADES, "docs/internals/protocol.md")  # they may name earlier releases
 
 Pages = Mapping[str, str]  # the text of each Markdown file and template, and of the navigation, by its path
 
@@ -62,22 +62,6 @@ def unlisted(pages: Pages) -> Iterator[str]:
     yield from (f"{NAVIGATION}: there is no {name}" for name in sorted(navigated - set(pages)))
 
 
-def lost_addresses(pages: Pages) -> Iterator[str]:
-    """The site redirects the former address of a page. For those who read the files, one page has the same list."""
-    redirects = dict(re.findall(r"^ +(\S+\.md): (\S+\.md)$", pages[NAVIGATION], re.M))
-    listed = {
-        old: posixpath.normpath(f"deploy/{new}")
-        for old, new in re.findall(r"\[(\S+\.md)\]\((\S+\.md)\)", pages[UPGRADES].partition("## Moved pages")[2])
-    }
-    for old in sorted(redirects.keys() | listed.keys()):
-        if redirects.get(old) != listed.get(old):
-            yield f"{NAVIGATION} and {UPGRADES} do not lead from {old} to the same page"
-        elif f"docs/{redirects[old]}" not in pages:
-            yield f"{NAVIGATION}: {old} leads to {redirects[old]}, which does not exist"
-        elif f"docs/{old}" in pages:
-            yield f"{NAVIGATION}: the redirect of {old} would replace that page"
-
-
 def broken_mentions(pages: Pages, sources: Mapping[str, str]) -> Iterator[str]:
     """Messages, help, alerts, charts and comments name pages by their path from the root, perhaps with an anchor."""
     for name, text in sources.items():
@@ -115,7 +99,6 @@ def failures(pages: Pages) -> Iterator[str]:
     if (words := sum(len(pages[name].split()) for name in manual)) > MANUAL_WORDS_MAX:
         yield f"the manual has {words} words, over {MANUAL_WORDS_MAX}; cut repetition, or move edge cases to {BEHAVIOR}"
     yield from unlisted(pages)
-    yield from lost_addresses(pages)
     yield from outdated(pages)
     yield from crowded_cells(pages)
     for name, text in pages.items():

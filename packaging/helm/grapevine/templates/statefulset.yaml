@@ -7,7 +7,7 @@
 {{- fail (print "\nKubernetes cannot add or remove the volume for the state of a StatefulSet that exists. Run\n"
   "  kubectl -n " .Release.Namespace " delete statefulset " $name " --cascade=orphan\n"
   "which leaves the pods running, and repeat this command"
-  (eq $volume "claim" | ternary ". Then delete the pods one at a time, from the first on,\nas docs/reference/behavior/version-skew.md shows" "")) -}}
+  (eq $volume "claim" | ternary ". Then delete the pods one at a time, from the first on,\nas CHANGELOG.md shows for the chart of 0.7.0" "")) -}}
 {{- end -}}
 {{- $madeRing := (include "grapevine.madeSecrets" . | fromYaml).meshKeyring -}}
 {{- range dig "spec" "template" "spec" "volumes" list $present -}}
