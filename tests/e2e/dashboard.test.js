@@ -169,7 +169,7 @@ test('names that look like markup stay text', async (t) => {
   await shows(page, '#decisions', /<img src=x onerror/);
 
   // A node refuses such a name for a worker. The page must not rely on that, for any text.
-  const overview = { ...await overviewOf(a), alarms: [{ level: '', text: '' }], events: [{ age_ms: 0, level: '', text: '' }] };
+  const overview = { ...await overviewOf(a), alarms: [{ level: '', title: '' }], events: [{ age_ms: 0, level: '', text: '' }] };
   overview.groups[0].saturation = SATURATION;
   overview.alarms.push({ level: '', title: '', evidence: '', culprit: '', remedy: '' });
   overview.prefill.senders = [{ model: '', name: '', client: '', finding: '', advice: '' }];
@@ -178,7 +178,7 @@ test('names that look like markup stay text', async (t) => {
   const body = JSON.stringify(overview, (name, value) => (typeof value === 'string' ? `"'>${MARKUP}${name}` : value));
   await page.route('**/overview*', (route) => route.fulfill({ body }));
   await shows(page, '#workers', /<img src=x onerror=alert\(1\)>url/);
-  await shows(page, '#alarms', /<img src=x onerror=alert\(1\)>text/);
+  await shows(page, '#alarms', /<img src=x onerror=alert\(1\)>title/);
   for (const [place, fields] of Object.entries({
     '#findings': ['title', 'evidence', 'culprit', 'remedy'], '#models': ['model', 'summary'], '#events': ['text'],
     '#prefill': ['model', 'name', 'client', 'finding', 'advice'],

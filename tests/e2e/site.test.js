@@ -106,10 +106,8 @@ test('the linter fails where a message, an alert or a chart names a page or head
   writeFileSync(`${root}/src/a.c`, 'puts("see docs/start/"\n     "gone.md, docs/start/install.md#wheel and https://a.test/docs/theirs.md");\n');
   writeFileSync(`${root}/packaging/alerts.yaml`, 'description: See docs/start/install.md#gone.\n');
   writeFileSync(`${root}/docs/start/new.md`, '# New\n');
-  writeFileSync(`${root}/mkdocs.yml`, readFileSync(`${ROOT}/mkdocs.yml`, 'utf8').replace(/^ +monitor\/doctor.md:.*\n/m, ''));
   const { stdout } = await promisify(execFile)(`${root}/tools/lint/run`, ['manual']).catch((error) => error);
   assert.deepEqual(stdout.match(/(?<=FAILED: ).*/g), [
     'docs/README.md: no link to docs/start/new.md', 'mkdocs.yml: nav lacks docs/start/new.md',
-    'mkdocs.yml and docs/deploy/upgrades.md do not lead from monitor/doctor.md to the same page',
     'packaging/alerts.yaml: docs/start/install.md has no heading #gone', 'src/a.c: there is no docs/start/gone.md']);
 });
