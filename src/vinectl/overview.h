@@ -1,5 +1,5 @@
 /*
- * overview.h - asks a node for its overview, and prints the parts that several commands show.
+ * overview.h - decodes a node's overview, and prints the parts that several commands show.
  *
  * Each part has a few lines however large the cluster is; -o wide lifts the limits.
  */
