@@ -127,7 +127,7 @@ struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
     return fan_out;
 }
 
-static const char *advice_for(const struct gv_fan_out_reply *reply, const char *if_absent)
+static const char *advice_for(const struct gv_fan_out_reply *reply)
 {
     if (reply->cause == GV_CAUSE_TLS) {
         return "this node needs --ca-cert-path, --cluster-tls-name if certificates are not for "
@@ -143,7 +143,7 @@ static const char *advice_for(const struct gv_fan_out_reply *reply, const char *
         return "it does not accept this key";
     }
     if (reply->status == 404) {
-        return if_absent;
+        return "its version cannot do this";
     }
     return reply->status == 200 || reply->status == 421
                ? "another node or process responded; check its --advertise-url"
@@ -151,7 +151,7 @@ static const char *advice_for(const struct gv_fan_out_reply *reply, const char *
 }
 
 json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct gv_other_node *node,
-                            const char *if_absent, char why[GV_OTHER_NODES_WHY_BYTES])
+                            char why[GV_OTHER_NODES_WHY_BYTES])
 {
     struct gv_slice body = gv_buf_slice(&reply->body);
     json_t *json = gv_fan_out_reply_is_ok(reply)
@@ -165,7 +165,7 @@ json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct g
     char result[64];
     json_decref(json);
     gv_fan_out_reply_describe(reply, result);
-    (void)snprintf(why, GV_OTHER_NODES_WHY_BYTES, "%s (%s: %s)", advice_for(reply, if_absent),
+    (void)snprintf(why, GV_OTHER_NODES_WHY_BYTES, "%s (%s: %s)", advice_for(reply),
                    node->member.http_url, result);
     return NULL;
 }
@@ -181,7 +181,7 @@ static const char *find_failure(const struct gv_other_node *node,
         return node->why_not_asked;
     }
     why[0] = '\0';
-    json_decref(gv_other_nodes_read((*replies)++, node, "its version cannot do this", why));
+    json_decref(gv_other_nodes_read((*replies)++, node, why));
     return why;
 }
 

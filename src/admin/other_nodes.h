@@ -12,7 +12,7 @@
 #include "grapevine/config/key_file.h"
 #include "grapevine/mesh/view.h"
 
-#define GV_OTHER_NODES_WHY_BYTES 300
+#define GV_OTHER_NODES_WHY_BYTES 512
 /* Limit of administration, in ms: The wait for another node to take an abort or the end of a
  * session. Beyond: The response names that node, with the status 206. */
 #define GV_OTHER_NODES_TIMEOUT_MS 3000u
@@ -44,9 +44,9 @@ struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
                                       struct gv_response *response);
 
 /** The JSON with which `node` has replied, which names it as "node"; a new reference. NULL: `why`
- * says what went wrong. `if_absent` is the reason for a 404. */
+ * says what went wrong. */
 json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct gv_other_node *node,
-                            const char *if_absent, char why[GV_OTHER_NODES_WHY_BYTES]);
+                            char why[GV_OTHER_NODES_WHY_BYTES]);
 
 /* A change that the caller has made at this node, and that all others are to make too. */
 struct gv_node_order {

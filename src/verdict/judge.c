@@ -207,14 +207,6 @@ static void compare_options(struct gv_judge *judge, const json_t *nodes)
     {
         observe(gaps, GV_FINDING_NOT_COMPARED, "the cluster", json_incref(item));
     }
-    json_array_foreach(nodes, at, item)
-    {
-        if (json_object_get(item, "traffic") != NULL && json_object_get(item, "status") == NULL) {
-            observe(
-                gaps, GV_FINDING_NOT_COMPARED, gv_json_text(item, "name"),
-                json_string("(its version reports options and state only to `vinectl status`)"));
-        }
-    }
     add_seen(judge, GV_FINDING_OTHER_OPTIONS, "Option", seen);
     add_seen(judge, GV_FINDING_OTHER_KEY_RING, "Option", rings);
     add_seen(judge, GV_FINDING_NOT_COMPARED, "Gap", gaps);

@@ -154,7 +154,7 @@ test('a report that is none, or makes no sense, does no harm', async (t) => {
   const a = await startMember(t, 'a', null, ...workers);
   let reply = [404, '{}'];
   await startImpostor(t, a, (request, response) => response.writeHead(reply[0]).end(reply[1]));
-  assert.match((await overviewWhen(a, allReady(2))).nodes[1].no_report, /its version has no dashboard/);
+  assert.match((await overviewWhen(a, allReady(2))).nodes[1].no_report, /its version cannot do this/);
   for (const body of ['', '<html>', '[]', '{"node":"a"}']) {
     reply = [200, body];
     assert.match((await overviewOf(a)).nodes[1].no_report, /another node or process responded/);

@@ -121,9 +121,8 @@ static struct match search_trie(const struct gv_proxy_shared *shared,
         return match;
     }
     gv_tries_match(shared->tries, key, chain->fingerprints, chain->count, indexes, count, depths);
-    /* Two engines have the id if the answer was replayed and the first entry was not withdrawn,
-     * which old nodes in the cluster prevent. Then no holder is named, and the engines are
-     * asked. */
+    /* Two engines have the id if the answer was replayed and the first entry was not withdrawn.
+     * Then no holder is named, and the engines are asked. */
     bool is_ambiguous = false;
     for (uint32_t i = 0; i < count; i++) {
         const struct gv_worker *worker =

@@ -199,7 +199,6 @@ static void a_refused_prompt_leaves_the_tries_of_all_nodes(void)
                                          "{\"kind\":\"error\",\"status\":429}"};
     gv_world_init(&world, 1, NULL);
     gv_world_add_cluster(&world, 2, ARGS("--disable-retries"));
-    /* A node withdraws nothing until it knows that no member is too old for that. */
     GV_AWAIT(withdraws(0, faults[0]) && withdraws(1, faults[0]));
     await_both_logs(1);
     long blocks = of_worker(1, "blocks");

@@ -16,7 +16,7 @@ struct scene {
     unsigned other_state;
     unsigned other_option;
     unsigned other_key;
-    unsigned old; /* their reports have only traffic */
+    unsigned silent; /* they have sent no status */
 };
 
 static int has(unsigned set, unsigned node)
@@ -46,7 +46,7 @@ static json_t *overview_of(struct scene scene)
         json_t *node =
             json_pack("{s:s, s:s, s:{}}", "name", names[i], "state",
                       has(scene.cut_off, i) == has(scene.cut_off, 0) ? "ready" : "dead", "traffic");
-        if (!has(scene.old, i)) {
+        if (!has(scene.silent, i)) {
             json_object_update_new(
                 node, json_pack("{s:{s:o, s:{s:s}}, s:{s:[{s:s, s:s}]}, s:{s:[s]}}", "status",
                                 "members", members_of(scene, i), "mesh", "settled_digest",
@@ -80,7 +80,7 @@ static void expect(struct scene scene, enum gv_finding_id id, const char *before
     gv_judge_conclude(memory(), &judge, false, &overview);
     struct gv_report_finding_list list = gv_judge_list(memory(), &judge, &overview);
     CU_ASSERT(are_equal(&list, &overview.alarms));
-    CU_ASSERT_EQUAL_FATAL(list.count, is_fault && scene.old != 0 ? 2 : 1);
+    CU_ASSERT_EQUAL_FATAL(list.count, 1);
     CU_ASSERT_STRING_EQUAL(list.items[0].kind, gv_catalogue[id].kind);
     GV_ASSERT_CONTAINS(gv_or_empty(list.items[0].culprit), culprit);
     CU_ASSERT(gv_json_is(json_array_get(judge.observations, 0), "check", gv_catalogue[id].check));
@@ -97,9 +97,9 @@ static void the_odd_node_is_named_in_clusters_of_any_size(void)
             const char *name = names[i];
             expect((struct scene){count, .ahead = odd}, GV_FINDING_WRONG_CLOCK, "Node ", name,
                    " by +3600 s.");
-            expect((struct scene){count, .ahead = ~odd, .old = odd}, GV_FINDING_WRONG_CLOCK,
+            expect((struct scene){count, .ahead = ~odd, .silent = odd}, GV_FINDING_WRONG_CLOCK,
                    "Node ", name, " by -3600 s.");
-            expect((struct scene){count, .ahead = odd, .old = ~odd}, GV_FINDING_WRONG_CLOCK,
+            expect((struct scene){count, .ahead = odd, .silent = ~odd}, GV_FINDING_WRONG_CLOCK,
                    "Node ", name, " by +3600 s.");
             expect((struct scene){count, .other_state = odd}, GV_FINDING_OTHER_STATE, "), ", name,
                    " (digest 2).");
@@ -109,8 +109,6 @@ static void the_odd_node_is_named_in_clusters_of_any_size(void)
                    "mesh-keyring odd on ", name, ".");
             expect((struct scene){count, .cut_off = odd}, GV_FINDING_PARTITION, "(cut off from ",
                    name, ")");
-            expect((struct scene){count, .old = odd}, GV_FINDING_NOT_COMPARED, " ", name,
-                   " (its version");
         }
     }
 }
