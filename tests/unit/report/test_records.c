@@ -53,7 +53,8 @@ static json_t *draw_value(struct drawing *drawing, const struct gv_report_field 
     case GV_REPORT_FLAG:
         return json_boolean(below(drawing, 2) == 0);
     case GV_REPORT_COUNT:
-        return json_integer((json_int_t)(below(drawing, 3) * (GV_REPORT_EXACT_COUNT / 2)));
+        return json_integer((json_int_t)below(drawing, 3) *
+                            (json_int_t)(GV_REPORT_EXACT_COUNT / 2));
     case GV_REPORT_NUMBER:
         return json_real((double)below(drawing, 3) / 4);
     case GV_REPORT_JSON:
