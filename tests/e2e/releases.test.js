@@ -90,6 +90,7 @@ const compare = async (t, version, [engine, spare], keyFile) => {
     const program = offered.programText(BIN);
     const inProgram = () => ({ has: (name) => program.includes(`${name}\0`) });
     const events = offered.logEvents(release);
+    ['admission.suspended', 'admission.resumed'].forEach((name) => events.delete(name)); // Only a node of 0.2.0 caused these.
     events.delete('metrics.open'); // Metrics that name tenants with keys are never open now.
     await assertKept(events, 60, inProgram);
     await assertKept(offered.counterNames(release), 30, inProgram);
