@@ -21,6 +21,7 @@ from functools import partial
 from pathlib import Path
 
 from lib import driver
+from lib.load import older
 from lib.load.reports import frontier, manual
 from lib.load.store import Store
 from lib.load.suites import suite
@@ -62,7 +63,7 @@ def compare(
         raise BenchmarkError("--combine measures nothing, so it takes neither --keep nor --again")
     store = Store(takes_invalid=DRIVER.is_short)
     if folder := keep or combine:
-        store = Store(folder / part.suite.file)
+        store = Store(folder / part.suite.file, older.of_overload(folder, part))
     published = Store(part.suite.published)
     choice = choice if docs else replace(choice, winners=published.records)
     plan = choice.plan(seconds, flags, at_once)

@@ -15,6 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from launcher.process import NotReadyError
+from lib.load import older
 from lib.load.fleets.engines import base_url
 from lib.load.fleets.fleet import Running
 from lib.load.plan import Plan
@@ -32,7 +33,7 @@ from lib.run import BIN, BenchmarkError, build, run
 
 
 def store_in(folder: Path) -> Store:
-    return Store(folder / public_manual.DATA.name)
+    return Store(folder / public_manual.DATA.name, older.of_public(folder))
 
 
 def is_repeated(record: Record, again: list[str]) -> bool:

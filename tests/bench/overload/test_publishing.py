@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import json
 import shutil
 import tempfile
 import unittest
@@ -11,7 +12,7 @@ from typing import Any
 from unittest import mock
 
 import overload
-from lib.load import tuning
+from lib.load import older, tuning
 from lib.load.contenders import THUNDERAGENT_BOUNDED, Contender
 from lib.load.cpu import LATENESS_MAX_S
 from lib.load.figures import Figures
@@ -134,6 +135,18 @@ class Publishing(unittest.TestCase):
         Store(Path("own") / DYNAMO.suite.file).add(replace(other, setting=replace(other.setting, flags="-v")))
         self.assertRaisesRegex(BenchmarkError, "flags '-v', not ''", self.compare, combine=Path("own"))
         self.assertFalse(RESULTS.exists())
+
+    def test_points_of_earlier_releases_are_read(self) -> None:
+        turns = {"per_s": 1, "first_p50_s": 1, "first_p90_s": 2, "first_p99_s": 3, "longest_s": 4, "cached_share": 0.5}
+        old: dict[str, Any] = {"conditions": {"seconds": SECONDS, "flags": "", "where": ""}, "lateness_p99_s": 0}
+        in_file = old | {"players": {"turns": turns | {"failures": ["503", "503"]}}}
+        Path("dynamo-2.0-wrong-size-kv.json").write_text(json.dumps(in_file))
+        in_line = old | {"players": {"turns": turns | {"failures": {"503": 2}}}}
+        in_line["point"] = {"load": "4.0", "router": "kv", "tuning": BEST, "seed": 2}
+        Path("overload-dynamo.jsonl").write_text(json.dumps(in_line))
+        figures = Figures(1, 1, 2, 3, 4, output_tokens_per_s=8, cached_share=0.5, failed=2, errors={"503": 2})
+        wanted = [replace(record(at, 0), players={"turns": figures}) for at in (of_kv("2.0"), of_kv("4.0", BEST, 2))]
+        self.assertEqual(list(older.of_overload(Path(), DYNAMO)), wanted)
 
 
 class Manual(unittest.TestCase):

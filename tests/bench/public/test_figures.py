@@ -227,6 +227,23 @@ class Reports(WithFolder):
             self.assertEqual({len(row) for row in section.rows}, {len(section.heads)})
             self.assertNotRegex("\n".join(cell for row in section.rows for cell in row), r"\d.*[ ;/].*\d")
 
+    def test_results_of_the_last_release_are_read_and_taken_over(self) -> None:
+        stored = {
+            "format": 1,
+            "point": {"workload": "shared-prefix", "load": 1, "contender": {"name": "smg", "routers": 1}, "run": 1},
+            "setting": {"engines": "8 engines", "scale": vars(PUBLISHED), "trace": "", "length": 1},
+            "figures": {"ttfts_s": [1] * 10, "missing": 0, "sent": 10, "failed": 0, "errors": {}, "per_s": 1},
+            **{"cached_share": 0.5, "machine_busy": 0.2, "tool_busy": 0.1, "machine": "a machine"},
+        }
+        (self.folder / "points").mkdir()
+        (self.folder / "points/broken.json").write_text("[]")
+        self.assertRaisesRegex(BenchmarkError, "broken.json.*Remove it", public.store_in, self.folder)
+        (self.folder / "points/broken.json").write_text(json.dumps(stored))
+        public.store_in(self.folder).add(new := result("smg", 2, 1, 1))
+        old = result("smg", 1, 1, 1)
+        old.players["requests"] = dataclasses.replace(old.figures, ttfts_s=[1] * 10)
+        self.assertEqual(list(public.store_in(self.folder).records.values()), [old, new])
+
     def test_text_of_users_and_engines_stays_text(self) -> None:
         text = "<img src=x>&amp;\x1b[2J"
         figures = Figures(1, 1, math.inf, math.inf, sent=2, failed=1, errors={text: 1})

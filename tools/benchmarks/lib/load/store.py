@@ -15,7 +15,7 @@ from .figures import PERCENTILES, Figures
 from .point import Pair, Point, Setting
 from .scale import Scale
 
-FORMAT = 2
+FORMAT = 2  # older.py reads the earlier ones
 RESULTS = Path("tools/benchmarks/results")  # the manual's data
 DIGITS = 5  # of its figures
 
@@ -104,11 +104,12 @@ def _flattened(setting: Setting) -> dict[str, object]:
 
 
 class Store:
-    def __init__(self, file: Path | None = None, takes_invalid: bool = False) -> None:
-        """Without a file, nothing outlasts the run."""
+    def __init__(self, file: Path | None = None, older: Iterable[Record] = (), takes_invalid: bool = False) -> None:
+        """Without a file, nothing outlasts the run. `older` are what an earlier release has left in its place."""
         self.file, self._takes_invalid = file, takes_invalid and not file
         self.records: dict[Point, Record] = {}
         if not (file and file.exists()):
+            self.records = {each.point: each for each in older}
             return
         for number, line in enumerate(file.read_bytes().splitlines(), 1):
             try:
