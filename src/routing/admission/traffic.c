@@ -117,6 +117,14 @@ static void review_load(const struct gv_swapper *swapper, uint32_t worker,
                  gv_decay(state->passing_share, factor, short_prefill_ms / GV_QUEUE_PERIOD_MS));
 }
 
+static bool are_equal(const struct gv_swap_record *a, const struct gv_swap_record *b)
+{
+    return a->backoff_until == b->backoff_until && a->store_reading == b->store_reading &&
+           a->correction == b->correction &&
+           memcmp(&a->samples, &b->samples, sizeof a->samples) == 0 &&
+           memcmp(a->traffic, b->traffic, sizeof a->traffic) == 0;
+}
+
 bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t wall_ms,
                     struct gv_swap_record *record)
 {
@@ -146,7 +154,7 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
     record->store_reading = gv_store_own_reading(swapper->load, worker);
     record->backoff_until = gv_swap_backoff_until(swapper->load, worker);
     record->correction = gv_working_set_correction(swapper, worker, set.oldest_stamp);
-    return memcmp(&before, record, sizeof before) != 0;
+    return !are_equal(&before, record);
 }
 
 void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
