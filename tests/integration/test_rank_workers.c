@@ -118,6 +118,45 @@ static void a_lost_rank_is_not_ready_until_it_returns(void)
     gv_world_end(&world);
 }
 
+static void hold_all_but_rank_0(struct gv_world_worker *engine, bool is_held)
+{
+    for (int rank = 1; rank < 4; rank++) {
+        char json[40];
+        (void)snprintf(json, sizeof json, "{\"rank\":%d%s}", rank, is_held ? ",\"full\":true" : "");
+        gv_world_control(engine, "/_mock/hold", json);
+    }
+}
+
+/* Each loss moves the requests that wait at the rank. Two losses are not two engines that a request
+ * has made hang, after which it could go to no third. */
+static void a_request_passes_any_number_of_lost_ranks(void)
+{
+    static const char *const losses[] = {"{\"lost\":[3]}", "{\"lost\":[2,3]}",
+                                         "{\"lost\":[1,2,3]}"};
+    int fds[4 * BURST];
+    gv_world_init(&world, 1, ARGS(ENGINE("sglang", "4")));
+    struct gv_world_worker *engine = &world.workers[0];
+    add_nodes(1, ARGS("--dp-aware", "--policy", "round_robin"));
+    await_workers(4, "@3");
+    hold_all_but_rank_0(engine, true);
+    for (int step = 0; step < 4; step++) {
+        if (step > 0) {
+            gv_world_control(engine, "/_mock/ranks", losses[step - 1]);
+        }
+        for (int k = step * BURST; k < (step + 1) * BURST; k++) {
+            fds[k] = post(&world.nodes[0], (struct turn){.session = k, .is_stream = k % 3 == 0});
+        }
+        GV_AWAIT_THAT(gv_world_healthy(&world.nodes[0]), ==, 4 - step);
+        gv_test_outlast_ms(2000);
+    }
+    CU_ASSERT_FALSE_FATAL(gv_process_has_said(&world.nodes[0].process, "request.confined"));
+    hold_all_but_rank_0(engine, false); /* The engine has put some retries there by itself. */
+    for (int k = 0; k < 4 * BURST; k++) {
+        CU_ASSERT(is_served(fds[k]));
+    }
+    gv_world_end(&world);
+}
+
 /* The other rank responds all the time, and two requests come each second. */
 static void a_frozen_rank_of_two_is_ejected_under_steady_traffic(void)
 {
@@ -207,6 +246,7 @@ GV_COARSE_VIRTUAL_SUITE("integration/rank_workers",
                         GV_CASE(workers_follow_an_engine_that_scales_or_restarts_with_other_ranks),
                         GV_CASE(workers_are_named_as_the_frontend_counts_its_ranks),
                         GV_CASE(a_lost_rank_is_not_ready_until_it_returns),
+                        GV_CASE(a_request_passes_any_number_of_lost_ranks),
                         GV_CASE(a_frozen_rank_of_two_is_ejected_under_steady_traffic),
                         GV_CASE(an_added_engine_keeps_its_key_and_its_removed_rank),
                         GV_CASE(an_added_engine_is_joined_but_not_ranks_that_were_given))

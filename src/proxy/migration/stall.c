@@ -128,9 +128,13 @@ static struct gv_stall judge_leg(const struct gv_request *request, uint32_t i, u
     struct gv_outlier outlier = gv_outlier_get(shared->load, leg->worker);
     /* The last engine of a model is not ejected, but a fallback may take its requests. */
     bool may_fall_back = request->model_plans != NULL && !request->retry.has_begun;
-    if (outlier.is_ejected || gv_outlier_get(shared->load, gv_leg_target(leg)).is_ejected ||
-        (outlier.is_frozen && may_fall_back) || gv_activity_is_silent(shared->activity, engine)) {
-        return (struct gv_stall){GV_CAUSE_SILENT, i, true};
+    struct gv_outlier target = gv_outlier_get(shared->load, gv_leg_target(leg));
+    bool is_silent = gv_activity_is_silent(shared->activity, engine);
+    if (outlier.is_ejected || target.is_ejected || (outlier.is_frozen && may_fall_back) ||
+        is_silent) {
+        /* An engine that scales down refuses several ranks at once, and none of them hangs. */
+        bool is_only_lost = target.is_lost && !target.is_frozen && !outlier.is_frozen && !is_silent;
+        return (struct gv_stall){GV_CAUSE_SILENT, i, !is_only_lost};
     }
     if (is_answering && is_idle_but_alive(request, leg, now_ms)) {
         return (struct gv_stall){GV_CAUSE_TIMEOUT, i, !is_paused && serves_nobody(request, engine)};
