@@ -93,6 +93,49 @@ static void a_start_yields_to_a_younger_request_only_at_a_node_that_defers(void)
     }
 }
 
+/* Two starts wait for `reason` behind a newer request, here or at another node, that waits for the
+ * same. */
+static void check_outdated_starts(enum gv_hold_reason reason, bool is_remote)
+{
+    struct waiter waiters[3];
+    struct gv_quote enough = quote_of(PREFILL_MS, false);
+    bool is_over = reason != GV_HOLD_MEMORY;
+    begin();
+    for (size_t i = 0; i < 3; i++) {
+        waiters[i] = waiter_of(0, GV_PRIORITY_DEFAULT);
+    }
+    for (size_t i = 0; i < 2; i++) {
+        claim(&waiters[i], GV_CLAIM_START);
+        (void)hold_for(&waiters[i], reason);
+    }
+    (void)advance(1000);
+    if (is_remote) {
+        struct gv_queue_notice notice = notice_of(0, GV_PRIORITY_DEFAULT, wall_ms);
+        notice.first_deferral = GV_DEFERRAL_NO;
+        notice.reason = reason;
+        gv_queues_apply_notice(queues, 1, &notice, wall_ms);
+        CU_ASSERT(status_of(&waiters[1]).keeps_waiting);
+    } else {
+        (void)hold_for(&waiters[2], reason);
+        gv_queues_note_quote(queues, &waiters[2].queued, &enough);
+    }
+    CU_ASSERT_FALSE(is_first(&waiters[0]));
+    CU_ASSERT_EQUAL(status_of(&waiters[0]).keeps_waiting, !is_over);
+    gv_queues_note_quote(queues, &waiters[0].queued, &enough);
+    CU_ASSERT(is_first(&waiters[0]));
+    (void)hold_for(&waiters[0], reason);
+    CU_ASSERT_EQUAL(status_of(&waiters[1]).keeps_waiting, !is_over);
+    end(waiters, is_remote ? 2 : 3);
+}
+
+static void a_start_is_placed_again_once_memory_may_suffice(void)
+{
+    static const enum gv_hold_reason reasons[] = {GV_HOLD_SLOTS, GV_HOLD_PREFILL, GV_HOLD_MEMORY};
+    for (size_t i = 0; i < 6; i++) {
+        check_outdated_starts(reasons[i / 2], i % 2 == 0);
+    }
+}
+
 /* Queue 1,000 starts, of which the share `short_share` are `ratio` times shorter than the others.
  * Returns the share of them all that were small. */
 static double small_share(double short_share, uint32_t ratio, uint64_t seed)
@@ -182,6 +225,7 @@ GV_SUITE("routing/queues_starts",
          GV_CASE(credit_is_not_saved_up_for_several_starts),
          GV_CASE(a_stall_ends_in_time_unless_that_takes_too_much_of_the_engines),
          GV_CASE(a_start_yields_to_a_younger_request_only_at_a_node_that_defers),
+         GV_CASE(a_start_is_placed_again_once_memory_may_suffice),
          GV_CASE(few_starts_are_small_whatever_their_sizes),
          GV_CASE(memory_goes_by_class_and_then_by_weight),
          GV_CASE(a_start_below_its_share_is_not_deferred),

@@ -166,6 +166,18 @@ static bool has_diverted(struct gv_queues *queues, const char *key)
     return find_queue(queues, diverted) != NULL;
 }
 
+/* A start is deferred only while memory is short, and only placement finds out that this is over.
+ * Until then, every newer request would pass it and spend the credit that it waits for. So unless
+ * the queue waits for memory, this node's first request asks again. The others follow once some
+ * quote has shown that memory suffices. */
+static bool may_have_outdated_claim(const struct gv_fair_queue *queue,
+                                    const struct gv_queued *request)
+{
+    return request->quote.claim == GV_CLAIM_START &&
+           gv_fair_queue_reason(queue) != GV_HOLD_MEMORY &&
+           (queue->first == request || !queue->quote.is_rotating);
+}
+
 struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *key,
                                         const struct gv_queued *request, uint64_t wall_ms)
 {
@@ -199,7 +211,8 @@ struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *ke
         bool may_pass = request->reason == GV_HOLD_SLOTS && status.first_reason != GV_HOLD_SLOTS;
         /* So may one that waits for a certain worker; see partition.h. */
         may_pass = may_pass || (status.has_lost_node && queue->is_partitioned);
-        status.keeps_waiting = is_waiting && !is_first && !may_pass;
+        status.keeps_waiting =
+            is_waiting && !is_first && !may_pass && !may_have_outdated_claim(queue, request);
         status.pace = status.keeps_waiting ? status.pace : gv_fair_queue_pacing(queue).pace;
         status.has_target |= queue->has_target;
         status.length =
