@@ -40,6 +40,7 @@ struct gv_admin_request {
 };
 
 struct gv_response {
+    struct gv_report_memory memory; /* for the report that becomes the body */
     uint16_t status;
     const char *content_type; /* static; NULL without body */
     char location[80];        /* Location header; "" without */
@@ -65,8 +66,14 @@ typedef struct gv_fan_out *(*gv_fan_out_handler_fn)(const struct gv_admin_parts 
 void gv_response_init(struct gv_response *response);
 void gv_response_deinit(struct gv_response *response);
 
-/** Respond with `json` and free it. NULL (out of memory) becomes an internal error. */
+/** Respond with `json` and free it and `response->memory`. NULL (out of memory) becomes an internal
+ * error. */
 void gv_response_json(struct gv_response *response, uint16_t status, json_t *json);
+
+/** Respond with `*item`, a struct of that record. Its texts and lists usually lie in
+ * `response->memory`, which is then cleared. */
+#define GV_RESPOND(response, status, record, item)                                                 \
+    gv_response_json(response, status, GV_REPORT_ENCODE(&(response)->memory, record, item))
 
 /** Respond with a problem; the format gives its detail. */
 void gv_response_problem(struct gv_response *response, enum gv_problem problem, const char *format,

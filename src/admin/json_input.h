@@ -9,7 +9,7 @@
 #define GV_ADMIN_JSON_INPUT_H
 
 #include "grapevine/base/slice.h"
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 
 #define GV_JSON_INPUT_WHY_BYTES 200 /* of an error message, with its NUL */
 

@@ -16,11 +16,13 @@ void gv_response_init(struct gv_response *response)
 {
     *response = (struct gv_response){.status = 200, .problem = GV_PROBLEM_NONE};
     gv_buf_init(&response->body, GV_MEM_BUFFER, GV_RESPONSE_BYTES_MAX);
+    gv_report_memory_init(&response->memory);
 }
 
 void gv_response_deinit(struct gv_response *response)
 {
     gv_buf_deinit(&response->body);
+    gv_report_memory_deinit(&response->memory);
 }
 
 static int append(const char *bytes, size_t len, void *buf)
@@ -38,6 +40,7 @@ void gv_response_json(struct gv_response *response, uint16_t status, json_t *jso
         response->problem = GV_PROBLEM_INTERNAL;
     }
     json_decref(json);
+    gv_report_memory_clear(&response->memory);
 }
 
 void gv_response_problem(struct gv_response *response, enum gv_problem problem, const char *format,

@@ -3,7 +3,17 @@
 
 #include "report/members.h"
 
-#include <string.h>
+static bool has_any_field(const struct gv_report_record *record, const json_t *json)
+{
+    for (size_t i = 0; i < record->field_count; i++) {
+        const struct gv_report_field *field = &record->fields[i];
+        if (field->type == GV_REPORT_FLAT ? has_any_field(field->record(), json)
+                                          : json_object_get(json, field->name) != nullptr) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static bool fits(const struct gv_report_field *field, const json_t *json)
 {
@@ -13,17 +23,24 @@ static bool fits(const struct gv_report_field *field, const json_t *json)
     case GV_REPORT_FLAG:
         return json_is_boolean(json);
     case GV_REPORT_COUNT:
-        return json_is_integer(json) && json_integer_value(json) >= 0 &&
-               (uint64_t)json_integer_value(json) <= GV_REPORT_EXACT_COUNT;
+    case GV_REPORT_INTEGER: {
+        constexpr json_int_t most = GV_REPORT_EXACT_COUNT;
+        return json_is_integer(json) && json_integer_value(json) <= most &&
+               json_integer_value(json) >= (field->type == GV_REPORT_COUNT ? 0 : -most);
+    }
+    case GV_REPORT_ID:
+        return json_is_integer(json) && json_integer_value(json) >= 0;
     case GV_REPORT_NUMBER:
         return json_is_number(json);
     case GV_REPORT_JSON:
+    case GV_REPORT_SOURCE:
         return json != nullptr;
     case GV_REPORT_LIST:
     case GV_REPORT_VALUES:
         return json_is_array(json);
-    case GV_REPORT_OBJECT:
     case GV_REPORT_FLAT:
+        return has_any_field(field->record(), json);
+    case GV_REPORT_OBJECT:
     case GV_REPORT_MAP:
         break;
     }
@@ -45,7 +62,8 @@ static void decode_record(struct gv_report_memory *memory, const struct gv_repor
 {
     for (size_t i = 0; item != nullptr && i < record->field_count; i++) {
         const struct gv_report_field *field = &record->fields[i];
-        json_t *value = field->type == GV_REPORT_FLAT ? json : json_object_get(json, field->name);
+        bool is_whole = field->type == GV_REPORT_FLAT || field->type == GV_REPORT_SOURCE;
+        json_t *value = is_whole ? json : json_object_get(json, field->name);
         bool is_valid = fits(field, value);
         if (is_valid || field->presence == GV_REPORT_ALWAYS) {
             decode_field(memory, field, is_valid ? value : nullptr, item);
@@ -92,13 +110,22 @@ static void decode_field(struct gv_report_memory *memory, const struct gv_report
         *(const char **)member = gv_or_empty(json_string_value(json));
         break;
     case GV_REPORT_FLAG:
-        *(bool *)member = json_is_true(json);
+        if (field->presence == GV_REPORT_ALWAYS) {
+            *(bool *)member = json_is_true(json);
+        } else {
+            *(struct gv_maybe_flag *)member = gv_known_flag(json_is_true(json));
+        }
         break;
     case GV_REPORT_COUNT:
+    case GV_REPORT_INTEGER:
     case GV_REPORT_NUMBER:
         gv_member_set_figure(field, item, json_number_value(json));
         break;
+    case GV_REPORT_ID:
+        *(uint64_t *)member = (uint64_t)json_integer_value(json);
+        break;
     case GV_REPORT_JSON:
+    case GV_REPORT_SOURCE:
         *(json_t **)member = json;
         break;
     case GV_REPORT_OBJECT:
@@ -120,25 +147,4 @@ void *gv_report_decode(struct gv_report_memory *memory, const struct gv_report_r
 {
     decode_record(memory, record, gv_report_keep(memory, json_incref(json)), item);
     return item;
-}
-
-uint64_t gv_report_count_of(const struct gv_report_named_count_list *map, const char *name)
-{
-    GV_EACH (entry, *map) {
-        if (strcmp(entry->name, name) == 0) {
-            return entry->count;
-        }
-    }
-    return 0;
-}
-
-struct gv_maybe_number gv_report_number_of(const struct gv_report_named_number_list *map,
-                                           const char *name)
-{
-    GV_EACH (entry, *map) {
-        if (strcmp(entry->name, name) == 0) {
-            return gv_known_number(entry->number);
-        }
-    }
-    return (struct gv_maybe_number){};
 }

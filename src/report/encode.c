@@ -25,12 +25,14 @@ static json_t *encode_record(const struct gv_report_record *record, const void *
     json_t *json = json_object();
     for (size_t i = 0; i < record->field_count; i++) {
         const struct gv_report_field *field = &record->fields[i];
-        if (field->type == GV_REPORT_FLAT) {
+        if (!gv_report_has(field, item)) {
+            if (field->presence == GV_REPORT_OR_NULL) {
+                json_object_set_new(json, field->name, json_null());
+            }
+        } else if (field->type == GV_REPORT_FLAT) {
             json_object_update_new(json, encode_field(field, item));
-        } else if (gv_report_has(field, item)) {
+        } else if (field->type != GV_REPORT_SOURCE) {
             json_object_set_new(json, field->name, encode_field(field, item));
-        } else if (field->presence == GV_REPORT_OR_NULL) {
-            json_object_set_new(json, field->name, json_null());
         }
     }
     return json;
@@ -64,15 +66,18 @@ static json_t *encode_field(const struct gv_report_field *field, const void *ite
         return encode_text(gv_member_text(field, item));
     case GV_REPORT_FLAG:
         return json_boolean(*(const bool *)member);
-    case GV_REPORT_COUNT: {
-        double count = gv_report_figure(field, item).value;
-        return json_integer(count < (double)GV_REPORT_EXACT_COUNT
-                                ? (json_int_t)count
-                                : (json_int_t)GV_REPORT_EXACT_COUNT);
+    case GV_REPORT_COUNT:
+    case GV_REPORT_INTEGER: {
+        constexpr double most = GV_REPORT_EXACT_COUNT;
+        double value = gv_report_figure(field, item).value;
+        return json_integer((json_int_t)(value > most ? most : value < -most ? -most : value));
     }
+    case GV_REPORT_ID:
+        return json_integer((json_int_t) * (const uint64_t *)member);
     case GV_REPORT_NUMBER:
         return json_real(gv_report_figure(field, item).value);
     case GV_REPORT_JSON:
+    case GV_REPORT_SOURCE:
         return json_incref(*(json_t *const *)member);
     case GV_REPORT_OBJECT:
     case GV_REPORT_FLAT:

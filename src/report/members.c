@@ -3,34 +3,36 @@
 
 #include <string.h>
 
+/* A figure that may be unknown begins with its value, and all three kinds have one layout. */
+constexpr size_t KNOWN_AT = offsetof(struct gv_maybe_number, is_known);
+static_assert(KNOWN_AT == offsetof(struct gv_maybe_count, is_known) &&
+              KNOWN_AT == offsetof(struct gv_maybe_integer, is_known));
+
 struct gv_maybe_number gv_report_figure(const struct gv_report_field *field, const void *item)
 {
     if (item == nullptr) {
         return (struct gv_maybe_number){};
     }
     const void *member = gv_member_of(field, item);
-    if (field->presence == GV_REPORT_ALWAYS) {
-        return gv_known_number(field->type == GV_REPORT_COUNT ? (double)*(const uint64_t *)member
-                                                              : *(const double *)member);
-    }
-    if (field->type == GV_REPORT_COUNT) {
-        const struct gv_maybe_count *count = member;
-        return (struct gv_maybe_number){(double)count->value, count->is_known};
-    }
-    return *(const struct gv_maybe_number *)member;
+    return (struct gv_maybe_number){
+        .value = field->type == GV_REPORT_COUNT     ? (double)*(const uint64_t *)member
+                 : field->type == GV_REPORT_INTEGER ? (double)*(const int64_t *)member
+                                                    : *(const double *)member,
+        .is_known = field->presence == GV_REPORT_ALWAYS || ((const bool *)member)[KNOWN_AT]};
 }
 
 void gv_member_set_figure(const struct gv_report_field *field, void *item, double value)
 {
     void *member = gv_member_in(field, item);
-    if (field->type == GV_REPORT_NUMBER && field->presence == GV_REPORT_ALWAYS) {
-        *(double *)member = value;
-    } else if (field->type == GV_REPORT_NUMBER) {
-        *(struct gv_maybe_number *)member = gv_known_number(value);
-    } else if (field->presence == GV_REPORT_ALWAYS) {
+    if (field->type == GV_REPORT_COUNT) {
         *(uint64_t *)member = (uint64_t)value;
+    } else if (field->type == GV_REPORT_INTEGER) {
+        *(int64_t *)member = (int64_t)value;
     } else {
-        *(struct gv_maybe_count *)member = gv_known_count((uint64_t)value);
+        *(double *)member = value;
+    }
+    if (field->presence != GV_REPORT_ALWAYS) {
+        ((bool *)member)[KNOWN_AT] = true;
     }
 }
 
@@ -68,11 +70,6 @@ static bool is_list(const struct gv_report_field *field)
            field->type == GV_REPORT_MAP;
 }
 
-static bool is_figure(const struct gv_report_field *field)
-{
-    return field->type == GV_REPORT_COUNT || field->type == GV_REPORT_NUMBER;
-}
-
 bool gv_report_has(const struct gv_report_field *field, const void *item)
 {
     if (field->presence == GV_REPORT_ALWAYS) {
@@ -82,21 +79,27 @@ bool gv_report_has(const struct gv_report_field *field, const void *item)
         const struct gv_report_list *list = gv_member_of(field, item);
         return list->is_known || list->count > 0;
     }
-    return is_figure(field) ? gv_report_figure(field, item).is_known
-                            : pointer_in(field, item) != nullptr;
+    if (field->type == GV_REPORT_FLAG) {
+        return ((const struct gv_maybe_flag *)gv_member_of(field, item))->is_known;
+    }
+    return gv_member_is_figure(field) ? gv_report_figure(field, item).is_known
+                                      : pointer_in(field, item) != nullptr;
 }
 
 size_t gv_member_bytes(const struct gv_report_field *field)
 {
     static_assert(sizeof(struct gv_maybe_count) == sizeof(struct gv_maybe_number));
-    if (is_figure(field)) {
+    if (gv_member_is_figure(field)) {
         return field->presence == GV_REPORT_ALWAYS ? sizeof(double)
                                                    : sizeof(struct gv_maybe_number);
     }
     if (is_list(field)) {
         return sizeof(struct gv_report_list);
     }
-    return field->type == GV_REPORT_FLAG ? sizeof(bool) : sizeof(void *);
+    if (field->type == GV_REPORT_FLAG) {
+        return field->presence == GV_REPORT_ALWAYS ? sizeof(bool) : sizeof(struct gv_maybe_flag);
+    }
+    return field->type == GV_REPORT_ID ? sizeof(uint64_t) : sizeof(void *);
 }
 
 bool gv_list_open(struct gv_report_memory *memory, const struct gv_report_record *record,

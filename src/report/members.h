@@ -4,11 +4,6 @@
 
 #include "grapevine/report/memory.h"
 
-static inline const void *gv_member_of(const struct gv_report_field *field, const void *item)
-{
-    return (const char *)item + field->offset;
-}
-
 static inline void *gv_member_in(const struct gv_report_field *field, void *item)
 {
     return (char *)item + field->offset;
@@ -28,7 +23,7 @@ static inline const void *gv_list_item(const struct gv_report_record *record,
 /** The size of a member that is no OBJECT or FLAT. */
 size_t gv_member_bytes(const struct gv_report_field *field);
 
-/** Set a COUNT or NUMBER. A double holds every valid count exactly. */
+/** Set a figure. A double holds every valid count exactly. */
 void gv_member_set_figure(const struct gv_report_field *field, void *item, double value);
 
 /** The struct of an OBJECT or FLAT field, which is made if it may be absent. NULL without memory.

@@ -9,7 +9,7 @@
 
 void gv_report_memory_init(struct gv_report_memory *memory)
 {
-    *memory = (struct gv_report_memory){.kept = json_array()};
+    *memory = (struct gv_report_memory){};
     gv_arena_init(&memory->arena, GV_MEM_GENERAL, PTRDIFF_MAX);
 }
 
@@ -17,6 +17,12 @@ void gv_report_memory_deinit(struct gv_report_memory *memory)
 {
     json_decref(memory->kept);
     gv_arena_deinit(&memory->arena);
+}
+
+void gv_report_memory_clear(struct gv_report_memory *memory)
+{
+    gv_report_memory_deinit(memory);
+    gv_report_memory_init(memory);
 }
 
 void *gv_report_take(struct gv_report_memory *memory, size_t bytes)
@@ -34,6 +40,7 @@ void *gv_report_copy(struct gv_report_memory *memory, const void *item, size_t b
 
 json_t *gv_report_keep(struct gv_report_memory *memory, json_t *json)
 {
+    memory->kept = memory->kept != nullptr ? memory->kept : json_array();
     if (json != nullptr && json_array_append_new(memory->kept, json) != 0) {
         memory->has_failed = true;
         return nullptr;
@@ -54,6 +61,11 @@ const char *gv_report_text(struct gv_report_memory *memory, const char *bytes)
     return gv_or_empty(text);
 }
 
+const char *gv_report_string(struct gv_report_memory *memory, const char *text)
+{
+    return gv_or_empty(gv_report_copy(memory, text, strlen(text) + 1));
+}
+
 const char *gv_report_print(struct gv_report_memory *memory, const char *format, ...)
 {
     va_list arguments;
@@ -67,6 +79,17 @@ const char *gv_report_print(struct gv_report_memory *memory, const char *format,
         va_end(arguments);
     }
     return gv_or_empty(text);
+}
+
+void *gv_report_find(void *items, size_t count, size_t bytes, size_t offset, const char *text)
+{
+    for (size_t i = 0; i < count; i++) {
+        char *item = (char *)items + i * bytes;
+        if (gv_text_is(*(const char **)(void *)(item + offset), text)) {
+            return item;
+        }
+    }
+    return nullptr;
 }
 
 /* The arena keeps the old items, which are at most as many as the final ones. */

@@ -36,6 +36,8 @@
 #define VALUES(...)      NESTED(GV_REPORT_VALUES, __VA_ARGS__)
 #define MAP(...)         NESTED(GV_REPORT_MAP, __VA_ARGS__)
 #define FLAT(member, id) NESTED(GV_REPORT_FLAT, member, id, ALWAYS, "", COLUMNS)
+#define MAYBE_FLAT(member, id) NESTED(GV_REPORT_FLAT, member, id, MAYBE, "", COLUMNS)
+#define SOURCE                 FIELD(source_json, GV_REPORT_SOURCE, GV_REPORT_MAYBE)
 /* clang-format on */
 
 #include "grapevine/report/records/all.def"

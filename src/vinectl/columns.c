@@ -16,8 +16,8 @@ struct figure_text figure_text(struct gv_maybe_number figure, enum gv_report_uni
     if (!figure.is_known) {
         return out;
     }
-    if (unit == GV_UNIT_AGE_MS) {
-        age_text((uint64_t)value / 1000, out.text);
+    if (unit == GV_UNIT_AGE_MS || unit == GV_UNIT_AGE_S) {
+        age_text((uint64_t)value / (unit == GV_UNIT_AGE_MS ? 1000 : 1), out.text);
     } else if (unit == GV_UNIT_SHARE && value > 0 && value < 0.01) {
         snprintf(out.text, sizeof out.text, "%s<1%%", mark);
     } else if (unit == GV_UNIT_SHARE) {
@@ -36,11 +36,6 @@ const char *address_of(const char *url)
     return strncmp(url, "http://", 7) == 0 ? url + 7 : url;
 }
 
-static const void *member_of(const struct gv_report_field *field, const void *item)
-{
-    return (const char *)item + field->offset;
-}
-
 static struct figure_text show_figure(const struct gv_report_record *record,
                                       const struct gv_report_field *field, const void *item)
 {
@@ -48,15 +43,10 @@ static struct figure_text show_figure(const struct gv_report_record *record,
     for (size_t i = 0; item != nullptr && i < record->field_count; i++) {
         if (record->fields[i].marks_estimates) {
             is_estimate =
-                gv_report_number_of(member_of(&record->fields[i], item), field->name).is_known;
+                gv_report_number_of(gv_member_of(&record->fields[i], item), field->name).is_known;
         }
     }
     return figure_text(gv_report_figure(field, item), field->unit, is_estimate);
-}
-
-static bool is_figure(const struct gv_report_field *field)
-{
-    return field->type == GV_REPORT_COUNT || field->type == GV_REPORT_NUMBER;
 }
 
 struct figure_text figure_at(const struct gv_report_record *record, const void *item, size_t offset)
@@ -65,7 +55,7 @@ struct figure_text figure_at(const struct gv_report_record *record, const void *
     while (field->offset != offset) {
         field++;
     }
-    GV_ASSERT(is_figure(field));
+    GV_ASSERT(gv_member_is_figure(field));
     return show_figure(record, field, item);
 }
 
@@ -77,7 +67,7 @@ static void add_titles(struct table *table, const struct gv_report_record *recor
             add_titles(table, field->record());
         } else if (field->column != nullptr) {
             table_add_column(table, field->column);
-            table->is_number[table->columns - 1] = is_figure(field);
+            table->is_number[table->columns - 1] = gv_member_is_figure(field);
         }
     }
 }
@@ -95,17 +85,20 @@ void columns_init(struct table *table, const struct gv_report_record *record,
 static void add_cell(struct table *table, const struct gv_report_record *record,
                      const struct gv_report_field *field, const void *item)
 {
-    if (is_figure(field)) {
-        struct gv_maybe_number figure = gv_report_figure(field, item);
+    struct gv_maybe_number figure =
+        gv_member_is_figure(field) ? gv_report_figure(field, item) : (struct gv_maybe_number){};
+    if (figure.is_known && field->unit == GV_UNIT_BYTES) {
+        table_bytes(table, (uint64_t)figure.value);
+    } else if (gv_member_is_figure(field)) {
         table_figure(table, show_figure(record, field, item).text,
                      figure.is_known ? figure.value : NAN);
-    } else if (item == nullptr) {
+    } else if (item == nullptr || !gv_report_has(field, item)) {
         table_text(table, "");
     } else if (field->type == GV_REPORT_FLAG) {
-        table_text(table, *(const bool *)member_of(field, item) ? "yes" : "no");
+        table_text(table, *(const bool *)gv_member_of(field, item) ? "yes" : "no");
     } else {
         GV_ASSERT(field->type == GV_REPORT_TEXT);
-        const char *text = gv_or_empty(*(const char *const *)member_of(field, item));
+        const char *text = gv_or_empty(*(const char *const *)gv_member_of(field, item));
         table_text(table, field->unit == GV_UNIT_URL ? address_of(text) : text);
     }
 }

@@ -489,7 +489,9 @@ int main(int argc, char **argv)
         .nodes = "1",
         .given = json_object()};
     gv_log_set_level(GV_LOG_ERROR);
+    gv_report_memory_init(scratch);
     enum outcome outcome = parse_and_run(&values, argc, argv);
+    gv_report_memory_deinit(scratch);
     json_decref(values.given);
     return (int)outcome;
 }

@@ -10,6 +10,9 @@
 #include <string.h>
 #include <time.h>
 
+static struct gv_report_memory scratch_memory;
+struct gv_report_memory *const scratch = &scratch_memory;
+
 static size_t json_format = JSON_INDENT(2);
 
 void print_json_in_one_line(void)

@@ -3,7 +3,9 @@
  */
 #ifndef GV_VINECTL_H
 #define GV_VINECTL_H
-#include "grapevine/verdict/json.h"
+
+#include "grapevine/diagnosis/json.h"
+#include "grapevine/report/report.h"
 
 #include <stdint.h>
 
@@ -95,6 +97,13 @@ enum outcome cache_command(const struct context *context);
 enum outcome sessions_command(const struct context *context);
 enum outcome demo_command(const struct context *context);
 enum outcome reload_command(const struct context *context);
+
+/* Owns what a command decodes and composes. It is cleared between the runs of --watch, and a
+ * command that polls clears it between its rounds. */
+extern struct gv_report_memory *const scratch;
+
+/** The struct of a record for `json`, which may be NULL or freed afterwards. */
+#define DECODE(record, json) GV_REPORT_DECODE(scratch, record, json)
 
 /** Print `json` to stdout and free it: indented, unless the next one was called for --watch. */
 void print_json(json_t *json);

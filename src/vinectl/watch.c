@@ -180,6 +180,7 @@ enum outcome watch_command(const struct context *context, command_fn command)
     }
     for (;;) {
         enum outcome outcome = command(context);
+        gv_report_memory_clear(scratch);
         if (!context->json && !is_final(outcome)) {
             putchar('\n');
         }

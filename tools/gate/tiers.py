@@ -62,7 +62,7 @@ TIERS = (
     Tier(
         "browser",
         "the dashboard",
-        (layers("admin/dashboard", "verdict/"), under("tests/e2e/browser.js"), saying(r"browser\.js", "tests/e2e/")),
+        (layers("admin/dashboard", "diagnosis/"), under("tests/e2e/browser.js"), saying(r"browser\.js", "tests/e2e/")),
     ),
     Tier(
         "manual",

@@ -15,8 +15,8 @@
 #define GV_ADMIN_DISCOVERY_H
 
 #include "grapevine/base/buf.h"
+#include "grapevine/diagnosis/catalogue.h"
 #include "grapevine/mesh/mesh.h"
-#include "grapevine/verdict/catalogue.h"
 
 #define GV_DISCOVERY_WHY_BYTES 2048 /* of a message with two URLs and a model */
 

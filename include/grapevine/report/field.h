@@ -18,8 +18,11 @@ enum gv_report_type : uint8_t {
     GV_REPORT_TEXT,
     GV_REPORT_FLAG,
     GV_REPORT_COUNT,
+    GV_REPORT_INTEGER,
     GV_REPORT_NUMBER,
+    GV_REPORT_ID,
     GV_REPORT_JSON,
+    GV_REPORT_SOURCE,
     GV_REPORT_OBJECT,
     GV_REPORT_FLAT,
     GV_REPORT_LIST,
@@ -38,6 +41,8 @@ enum gv_report_unit : uint8_t {
     GV_UNIT_SHARE,
     GV_UNIT_MS,
     GV_UNIT_AGE_MS,
+    GV_UNIT_AGE_S,
+    GV_UNIT_BYTES,
     GV_UNIT_URL
 };
 
@@ -75,6 +80,16 @@ struct gv_maybe_count {
     bool is_known;
 };
 
+struct gv_maybe_integer {
+    int64_t value;
+    bool is_known;
+};
+
+struct gv_maybe_flag {
+    bool value;
+    bool is_known;
+};
+
 struct gv_maybe_number {
     double value;
     bool is_known;
@@ -83,6 +98,16 @@ struct gv_maybe_number {
 static inline struct gv_maybe_count gv_known_count(uint64_t value)
 {
     return (struct gv_maybe_count){.value = value, .is_known = true};
+}
+
+static inline struct gv_maybe_integer gv_known_integer(int64_t value)
+{
+    return (struct gv_maybe_integer){.value = value, .is_known = true};
+}
+
+static inline struct gv_maybe_flag gv_known_flag(bool value)
+{
+    return (struct gv_maybe_flag){.value = value, .is_known = true};
 }
 
 static inline struct gv_maybe_number gv_known_number(double value)
@@ -98,7 +123,18 @@ struct [[gnu::may_alias]] gv_report_list {
     bool is_known; /* of a list that may be absent; one with items is known in any case */
 };
 
-/** The value of a COUNT or NUMBER field of `item`, which may be NULL. */
+static inline const void *gv_member_of(const struct gv_report_field *field, const void *item)
+{
+    return (const char *)item + field->offset;
+}
+
+static inline bool gv_member_is_figure(const struct gv_report_field *field)
+{
+    return field->type == GV_REPORT_COUNT || field->type == GV_REPORT_INTEGER ||
+           field->type == GV_REPORT_NUMBER;
+}
+
+/** The value of a COUNT, INTEGER or NUMBER field of `item`, which may be NULL. */
 struct gv_maybe_number gv_report_figure(const struct gv_report_field *field, const void *item);
 
 /** The struct of an OBJECT or FLAT field of `item`; NULL if that or `item` is absent. */

@@ -11,17 +11,25 @@
 #include "grapevine/report/memory.h"
 
 /* The C type of a VALUE by its presence and type. */
-#define GV_REPORT_ALWAYS_TEXT    const char *
-#define GV_REPORT_MAYBE_TEXT     const char *
-#define GV_REPORT_OR_NULL_TEXT   const char *
-#define GV_REPORT_ALWAYS_FLAG    bool
-#define GV_REPORT_ALWAYS_COUNT   uint64_t
-#define GV_REPORT_MAYBE_COUNT    struct gv_maybe_count
-#define GV_REPORT_ALWAYS_NUMBER  double
-#define GV_REPORT_MAYBE_NUMBER   struct gv_maybe_number
-#define GV_REPORT_OR_NULL_NUMBER struct gv_maybe_number
-#define GV_REPORT_ALWAYS_JSON    json_t *
-#define GV_REPORT_MAYBE_JSON     json_t *
+#define GV_REPORT_ALWAYS_TEXT     const char *
+#define GV_REPORT_MAYBE_TEXT      const char *
+#define GV_REPORT_OR_NULL_TEXT    const char *
+#define GV_REPORT_ALWAYS_FLAG     bool
+#define GV_REPORT_MAYBE_FLAG      struct gv_maybe_flag
+#define GV_REPORT_OR_NULL_FLAG    struct gv_maybe_flag
+#define GV_REPORT_ALWAYS_COUNT    uint64_t
+#define GV_REPORT_MAYBE_COUNT     struct gv_maybe_count
+#define GV_REPORT_OR_NULL_COUNT   struct gv_maybe_count
+#define GV_REPORT_ALWAYS_INTEGER  int64_t
+#define GV_REPORT_MAYBE_INTEGER   struct gv_maybe_integer
+#define GV_REPORT_OR_NULL_INTEGER struct gv_maybe_integer
+#define GV_REPORT_ALWAYS_NUMBER   double
+#define GV_REPORT_MAYBE_NUMBER    struct gv_maybe_number
+#define GV_REPORT_OR_NULL_NUMBER  struct gv_maybe_number
+#define GV_REPORT_ALWAYS_ID       uint64_t
+#define GV_REPORT_ALWAYS_JSON     json_t *
+#define GV_REPORT_MAYBE_JSON      json_t *
+#define GV_REPORT_OR_NULL_JSON    json_t *
 
 /* An OBJECT that may be absent is a pointer. */
 #define GV_REPORT_ALWAYS_OBJECT(record)  struct gv_report_##record
@@ -43,6 +51,8 @@
 #define VALUE(name, type, presence, ...)    GV_REPORT_##presence##_##type name;
 #define OBJECT(name, record, presence, ...) GV_REPORT_##presence##_OBJECT(record) name;
 #define FLAT(name, record)                  struct gv_report_##record name;
+#define MAYBE_FLAT(name, record)            const struct gv_report_##record *name;
+#define SOURCE                              json_t *source_json;
 #define LIST(name, record, ...)             struct gv_report_##record##_list name;
 #define VALUES                              LIST
 #define MAP                                 LIST
@@ -54,6 +64,8 @@
 #undef VALUE
 #undef OBJECT
 #undef FLAT
+#undef MAYBE_FLAT
+#undef SOURCE
 #undef LIST
 #undef VALUES
 #undef MAP
@@ -98,6 +110,14 @@ void *gv_report_merge(struct gv_report_memory *memory, const struct gv_report_re
 /** The name of a field, for maps whose keys are such names. The compiler checks it. */
 #define GV_REPORT_NAME(record, field)                                                              \
     _Generic(&((struct gv_report_##record *)nullptr)->field, default: #field)
+
+/** Append a text, which is borrowed, to a list of them. */
+void gv_report_add_line(struct gv_report_memory *memory, struct gv_report_line_list *lines,
+                        const char *text);
+
+/** "a, b and 3 more", with at most `shown_max` of the texts. */
+const char *gv_report_join(struct gv_report_memory *memory, const struct gv_report_line_list *lines,
+                           size_t shown_max);
 
 /** The value for `name` in a map of counts; 0 if there is none. */
 uint64_t gv_report_count_of(const struct gv_report_named_count_list *map, const char *name);

@@ -1,4 +1,4 @@
-/* link_state.h - the health of the mesh's links as JSON, which verdict/links.h judges. */
+/* link_state.h - the health of the mesh's links as JSON, which diagnosis/links.h judges. */
 #ifndef GV_ADMIN_LINK_STATE_H
 #define GV_ADMIN_LINK_STATE_H
 

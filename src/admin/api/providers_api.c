@@ -74,8 +74,8 @@ static const struct gv_report_rejections *describe_rejections(struct gv_report_m
         .count = rejections.rejected_count,
         .requests = rejections.request_count,
         .status = last->status,
-        .code = gv_report_print(memory, "%s", last->code),
-        .param = gv_report_print(memory, "%s", last->param),
+        .code = gv_report_string(memory, last->code),
+        .param = gv_report_string(memory, last->param),
         .age_secs = wall_ms > last->at_ms ? (double)(wall_ms - last->at_ms) / 1000 : 0,
         .summary = gv_or_empty(json_string_value(summary))};
     return GV_REPORT_COPY(memory, &described);
@@ -92,8 +92,8 @@ static struct gv_report_provider_model describe_model(struct gv_report_memory *m
     struct gv_load load = gv_load_get(shared->load, model->worker.index);
     uint64_t pause_ms = condition.pause != GV_PAUSE_NONE ? condition.resumes_at_ms - wall_ms : 0;
     return (struct gv_report_provider_model){
-        .name = gv_report_print(memory, "%s", model->name),
-        .remote_name = gv_report_print(memory, "%s", model->remote),
+        .name = gv_report_string(memory, model->name),
+        .remote_name = gv_report_string(memory, model->remote),
         .state = state.name,
         .advice = state.advice,
         .resumes_in_secs = (double)pause_ms / 1000,
@@ -113,12 +113,12 @@ static struct gv_report_provider describe_provider(struct gv_report_memory *memo
                                                    const struct gv_provider *provider)
 {
     struct gv_report_provider described = {
-        .name = gv_report_print(memory, "%s", provider->name),
-        .url = gv_report_print(memory, "%s", provider->url),
+        .name = gv_report_string(memory, provider->name),
+        .url = gv_report_string(memory, provider->url),
         .is_peer = provider->is_peer,
         .has_key = provider->key != nullptr,
         .proxy = provider->proxy != nullptr
-                     ? gv_report_print(memory, "%s", provider->proxy->uri.authority)
+                     ? gv_report_string(memory, provider->proxy->uri.authority)
                      : nullptr};
     for (uint32_t i = 0; i < view->providers->model_count; i++) {
         if (view->providers->models[i]->provider == provider) {

@@ -5,8 +5,8 @@
 #include "admin/api/rollouts_api.h"
 #include "admin/api/selector.h"
 #include "grapevine/api/path.h"
+#include "grapevine/diagnosis/json.h"
 #include "grapevine/mesh/view.h"
-#include "grapevine/verdict/json.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -17,7 +17,7 @@ void gv_symptoms_deinit(struct gv_symptoms *symptoms);
 void gv_symptoms_add(struct gv_symptoms *symptoms, const struct gv_report_part *report);
 
 /** Set the state, the verdict, the summary and the alarms of `overview` from its other fields.
- * `nodes` are those of verdict/judge.h. */
+ * `nodes` are those of diagnosis/judge.h. */
 void gv_alarms_summarize(struct gv_report_memory *memory, struct gv_report_overview *overview,
                          const json_t *nodes, const struct gv_figures *per_second,
                          const struct gv_symptoms *symptoms);

@@ -1,7 +1,7 @@
 /* events.c - see events.h. */
 #include "admin/dashboard/events.h"
 
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 
 void gv_events_init(struct gv_events *events)
 {

@@ -14,9 +14,9 @@ static void add_cell(void *owner, const char *const *values, const struct gv_met
 {
     struct cells *cells = owner;
     struct gv_report_memory *memory = cells->memory;
-    struct gv_report_model_fallbacks model = {.model = gv_report_print(memory, "%s", values[0])};
-    struct gv_report_fallback_counts pair = {.served_by = gv_report_print(memory, "%s", values[1])};
-    const struct gv_report_named_count count = {gv_report_print(memory, "%s", values[2]),
+    struct gv_report_model_fallbacks model = {.model = gv_report_string(memory, values[0])};
+    struct gv_report_fallback_counts pair = {.served_by = gv_report_string(memory, values[1])};
+    const struct gv_report_named_count count = {gv_report_string(memory, values[2]),
                                                 (uint64_t)gv_metric_value(cell)};
     GV_REPORT_APPEND(memory, &pair.counts, &count);
     GV_REPORT_APPEND(memory, &model.fallbacks, &pair);

@@ -197,7 +197,7 @@ static const char *describe_listers(struct gv_overview *overview, const struct g
     if (worker->by_operator || count == 0 || count >= overview->reports.count) {
         return "";
     }
-    return count == 1 ? gv_report_print(&overview->memory, "%s", first[0])
+    return count == 1 ? gv_report_string(&overview->memory, first[0])
                       : gv_report_print(&overview->memory, "%s and %u more", first[0], count - 1);
 }
 

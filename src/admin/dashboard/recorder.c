@@ -6,8 +6,8 @@
 #include "admin/dashboard/targets.h"
 #include "admin/prefill/prefill_report.h"
 #include "admin/verdict/findings.h"
+#include "grapevine/diagnosis/links.h"
 #include "grapevine/mesh/view.h"
-#include "grapevine/verdict/links.h"
 
 #include <string.h>
 

@@ -130,7 +130,7 @@ static void add_avoided(struct gv_report_memory *memory, struct gv_report_part *
         if (!is_out && gv_breakers_state(shared->breakers, worker->index) == GV_BREAKER_CLOSED) {
             continue;
         }
-        const struct gv_report_line url = {gv_report_print(memory, "%s", worker->url)};
+        const struct gv_report_line url = {gv_report_string(memory, worker->url)};
         GV_REPORT_APPEND(memory, &report->avoided, &url);
         if (is_out) {
             const struct gv_report_named_text reason = {url.text,
@@ -155,7 +155,7 @@ struct gv_report_part gv_dashboard_own_report(struct gv_report_memory *memory,
     report.format = REPORT_FORMAT;
     report.node = shared->node_name;
     report.ready = why_not == nullptr;
-    report.reason = gv_report_print(memory, "%s", gv_or_empty(why_not));
+    report.reason = gv_report_string(memory, gv_or_empty(why_not));
     report.uptime_s = (now_ms - parts->started_at_ms) / 1000;
     report.in_flight = gv_load_own_total(shared->load);
     report.waiting = gauge("gv_admission_waiting");

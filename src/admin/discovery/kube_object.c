@@ -3,7 +3,7 @@
  */
 #include "admin/discovery/kube_object.h"
 
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 
 #include <stdio.h>
 

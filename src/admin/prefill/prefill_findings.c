@@ -184,7 +184,7 @@ struct gv_report_prefill_model gv_prefill_describe_model(struct gv_report_memory
                                                          const char *name,
                                                          const struct gv_prefill_sums *sums)
 {
-    struct gv_report_prefill_model model = {.model = gv_report_print(memory, "%s", name),
+    struct gv_report_prefill_model model = {.model = gv_report_string(memory, name),
                                             .sums = describe_sums(memory, sums, main_cause(sums))};
     for (uint32_t i = 0; i < GV_LARGER_CACHES; i++) {
         double cached = sums->of[GV_PREFILL_SUM_CACHED] + sums->of[GV_PREFILL_SUM_AVOIDABLE + i];

@@ -1,7 +1,7 @@
 /*
  * findings.h - the findings that follow from a node's own state and from the traffic.
  *
- * Each file of this folder looks at one subject. grapevine/verdict/ has the catalogue and the
+ * Each file of this folder looks at one subject. grapevine/diagnosis/ has the catalogue and the
  * judge. Service thread.
  */
 #ifndef GV_ADMIN_VERDICT_FINDINGS_H
@@ -11,8 +11,8 @@
 #include "admin/json_input.h"
 #include "admin/verdict/tally.h"
 #include "grapevine/admin/discovery.h"
+#include "grapevine/diagnosis/judge.h"
 #include "grapevine/proxy/telemetry/failure_tally.h"
-#include "grapevine/verdict/judge.h"
 
 #define GV_FINDINGS_FAILED_SHARE 0.01 /* of requests; fewer failures are no finding */
 #define GV_FINDINGS_LARGE_SHARE  0.05 /* as in the alert GrapevineHighErrorRate */

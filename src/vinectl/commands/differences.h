@@ -2,7 +2,7 @@
 #ifndef GV_VINECTL_DIFFERENCES_H
 #define GV_VINECTL_DIFFERENCES_H
 
-#include "grapevine/verdict/judge.h"
+#include "grapevine/diagnosis/judge.h"
 #include "vinectl/ask.h"
 
 /** Ask for the `nodes` of judge.h; a new reference. The answers are then those to

@@ -5,7 +5,7 @@
  * are asked as well: a node that answers although others see it as dead is what this command finds.
  * The links between nodes that see each other alive are judged as by `vinectl status`.
  */
-#include "grapevine/verdict/links.h"
+#include "grapevine/diagnosis/links.h"
 #include "vinectl/ask.h"
 #include "vinectl/overview.h"
 #include "vinectl/table.h"

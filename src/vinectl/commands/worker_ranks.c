@@ -1,7 +1,7 @@
 /* worker_ranks.c - see worker_ranks.h. */
 #include "vinectl/commands/worker_ranks.h"
 
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 #include "vinectl/ask.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"

@@ -2,7 +2,7 @@
  * workers.c - vinectl workers: the workers with their state, load and cached blocks; with -o wide
  * also the load that each engine reported last, and its data-parallel ranks.
  */
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 #include "vinectl/ask.h"
 #include "vinectl/commands/worker_ranks.h"
 #include "vinectl/commands/worker_verbs.h"

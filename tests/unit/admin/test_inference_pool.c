@@ -2,7 +2,7 @@
  * The spec of an InferencePool, and the workers that its pods stand for.
  */
 #include "admin/discovery/inference_pool.h"
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 #include "support/suite.h"
 
 #include <stdio.h>

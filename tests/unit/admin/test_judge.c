@@ -1,5 +1,5 @@
 /* test_judge.c - the overview, `status` and `doctor` get the same findings from the judge. */
-#include "grapevine/verdict/judge.h"
+#include "grapevine/diagnosis/judge.h"
 #include "reports.h"
 #include "support/suite.h"
 

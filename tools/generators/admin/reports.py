@@ -25,7 +25,7 @@ from .notation import (
 
 INCLUDE = Path(__file__).resolve().parents[3] / "include"
 RECORDS = "grapevine/report/records/all.def"
-CATALOGUE = "grapevine/verdict/catalogue.def"
+CATALOGUE = "grapevine/diagnosis/catalogue.def"
 
 
 @dataclass
@@ -50,7 +50,7 @@ NAMED = {
     "rules": array(ref("Rule")),
     "finding_kind": text(enum=finding_kinds()),
 }
-PLAIN = {"TEXT": text(), "FLAG": flag(), "COUNT": integer(), "NUMBER": number(), "JSON": foreign("")}
+PLAIN = {"TEXT": text(), "FLAG": flag(), "COUNT": integer(), "INTEGER": integer(), "ID": integer(), "NUMBER": number(), "JSON": foreign("")}
 
 
 def bare(member: Json | Maybe) -> Json:
@@ -88,12 +88,14 @@ def read_records() -> dict[str, Record]:
     current = Record("", "")
     for name in re.findall(r'^#include "(.*)"', read(RECORDS).text, re.M):
         file = read(name)
-        for found, row in file.calls(r"\b(RECORD|VALUES?|OBJECT|LIST|MAP|FLAT)"):
+        for found, row in file.calls(r"\b(RECORD|VALUES?|OBJECT|LIST|MAP|FLAT|MAYBE_FLAT)"):
             try:
                 if found[1] == "RECORD":
                     current = known[row[0]] = Record(string(row[1]), string(row[2]))
                 elif found[1] == "FLAT":
                     current.members |= known[row[1]].members
+                elif found[1] == "MAYBE_FLAT":
+                    current.members |= {key: Maybe(bare(one)) for key, one in known[row[1]].members.items()}
                 else:
                     current.members[row[0]] = member_of(found[1], row, known)
             except (KeyError, IndexError, ValueError) as error:
@@ -106,7 +108,7 @@ SCHEMAS = {one.title: schema_of(one) for one in DECLARED.values() if one.title}
 
 
 def schema(name: str) -> Json:
-    return schema_of(DECLARED[name])
+    return nested("OBJECT", DECLARED[name])
 
 
 def members(name: str) -> Members:

@@ -5,15 +5,15 @@
  * finding sums up like observations for the dashboard, `status`, `top` and the events. `findings`
  * is always a JSON object with a finding for each of their subjects. Pure.
  */
-#ifndef GV_VERDICT_CATALOGUE_H
-#define GV_VERDICT_CATALOGUE_H
+#ifndef GV_DIAGNOSIS_CATALOGUE_H
+#define GV_DIAGNOSIS_CATALOGUE_H
 
+#include "grapevine/diagnosis/json.h"
 #include "grapevine/report/report.h"
-#include "grapevine/verdict/json.h"
 
 enum gv_finding_id {
 #define X(id, ...) GV_FINDING_##id,
-#include "grapevine/verdict/catalogue.def"
+#include "grapevine/diagnosis/catalogue.def"
 #undef X
     GV_FINDING_COUNT
 };

@@ -11,11 +11,11 @@
  *
  * Any member may have any type. Pure.
  */
-#ifndef GV_VERDICT_JUDGE_H
-#define GV_VERDICT_JUDGE_H
+#ifndef GV_DIAGNOSIS_JUDGE_H
+#define GV_DIAGNOSIS_JUDGE_H
 
-#include "grapevine/verdict/catalogue.h"
-#include "grapevine/verdict/differences.h"
+#include "grapevine/diagnosis/catalogue.h"
+#include "grapevine/diagnosis/differences.h"
 
 struct gv_judge {
     json_t *findings;     /* owned, as the next one; callers add those about the traffic */

@@ -11,10 +11,10 @@
  * Everything is compared in one form. A value is a set of texts, kept as the keys of an object, and
  * a subject is an object with the value of each node that has told one. Pure.
  */
-#ifndef GV_VERDICT_DIFFERENCES_H
-#define GV_VERDICT_DIFFERENCES_H
+#ifndef GV_DIAGNOSIS_DIFFERENCES_H
+#define GV_DIAGNOSIS_DIFFERENCES_H
 
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 
 struct gv_differences {
     json_t *list;  /* owned array */

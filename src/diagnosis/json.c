@@ -1,5 +1,5 @@
 /* json.c - see json.h. */
-#include "grapevine/verdict/json.h"
+#include "grapevine/diagnosis/json.h"
 
 #define REST_BYTES 40 /* for a separator and the number of the texts that are not shown */
 

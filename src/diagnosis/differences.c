@@ -1,5 +1,5 @@
 /* differences.c - see differences.h. */
-#include "grapevine/verdict/differences.h"
+#include "grapevine/diagnosis/differences.h"
 
 #include "grapevine/config/scope.h"
 

@@ -1,7 +1,7 @@
 /* judge.c - see judge.h. */
-#include "grapevine/verdict/judge.h"
+#include "grapevine/diagnosis/judge.h"
 
-#include "grapevine/verdict/links.h"
+#include "grapevine/diagnosis/links.h"
 
 #define SHOWN_MAX 5 /* nodes or values in one observation */
 

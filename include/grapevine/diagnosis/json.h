@@ -1,6 +1,6 @@
 /* json.h - reads and builds JSON of any shape. Pure. */
-#ifndef GV_VERDICT_JSON_H
-#define GV_VERDICT_JSON_H
+#ifndef GV_DIAGNOSIS_JSON_H
+#define GV_DIAGNOSIS_JSON_H
 
 #include <jansson.h>
 #include <string.h>

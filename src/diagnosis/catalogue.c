@@ -1,11 +1,11 @@
 /* catalogue.c - see catalogue.h. */
-#include "grapevine/verdict/catalogue.h"
+#include "grapevine/diagnosis/catalogue.h"
 
 #define SHOWN_MAX 4 /* subjects of a finding */
 
 const struct gv_wording gv_catalogue[GV_FINDING_COUNT] = {
 #define X(id, impact, ...) {GV_IMPACT_##impact, __VA_ARGS__},
-#include "grapevine/verdict/catalogue.def"
+#include "grapevine/diagnosis/catalogue.def"
 #undef X
 };
 

@@ -1,5 +1,5 @@
 /* links.c - see links.h. */
-#include "grapevine/verdict/links.h"
+#include "grapevine/diagnosis/links.h"
 
 #define MESH_PORT   "mesh port" /* the words of a remedy after which the number belongs */
 #define PORTS_SHOWN 4
