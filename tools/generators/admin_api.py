@@ -9,7 +9,7 @@ import json
 import re
 from dataclasses import dataclass
 
-from .admin import cluster, doctor, monitoring, reports, requests, sessions, training, workers
+from .admin import cluster, configuration, doctor, monitoring, reports, requests, sessions, training, workers
 from .admin.notation import JSON, Json, Operation, Refusal, anything, record, ref, text
 from .admin.page import render
 from .page import SourceError, Tree
@@ -21,8 +21,8 @@ GROUPS = {
     "Models": requests.MODELS,
     "Routing, queues and usage": requests.REQUESTS,
     "Nodes": cluster.CLUSTER,
-    "Configuration": cluster.CONFIGURATION,
-    "Cluster keys": cluster.KEYS,
+    "Configuration": configuration.CONFIGURATION,
+    "Cluster keys": configuration.KEYS,
     "Engines": workers.ENGINES,
     "Reinforcement learning": training.TRAINING,
     "Diagnosis": doctor.DOCTOR,

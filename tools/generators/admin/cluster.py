@@ -1,12 +1,10 @@
-"""The routes for the nodes of the cluster, their options, settings and keys."""
+"""The routes for the nodes of the cluster."""
 
 from .notation import (
-    Answer,
     Json,
     Maybe,
     Operation,
     Refusal,
-    anything,
     array,
     flag,
     integer,
@@ -122,15 +120,6 @@ SCHEMAS: dict[str, Json] = {
         admission=ref("Admission"),
         saturation=array(ref("Saturation"), "One for each saturated model."),
     ),
-    "Reload": record(
-        "What a reload did. Each list holds sentences.",
-        node=NODE,
-        status=word("reloaded, unchanged, refused"),
-        changed=array(text(), "The options that have changed."),
-        reasons=array(text(), "Why the reload was refused."),
-        warnings=array(text()),
-        waiting=array(text(), "Workers that stay until their replacement is ready."),
-    ),
 }
 
 CLUSTER = {
@@ -187,129 +176,5 @@ CLUSTER = {
         "Get a digest by which to compare nodes",
         ok(record(node=NODE, digest=DIGEST, deep=Maybe(text("The digest of the content of the prefix trees.")))),
         query={"deep": text("`1` adds `deep`, and makes the node compare its state with others.", examples=["1"])},
-    ),
-}
-
-SETTING = text("The name of a setting, as `GET /grapevine/v1/settings` lists it.", examples=["log-level"])
-
-CONFIGURATION = {
-    "GET /grapevine/v1/config": Operation(
-        "getConfig",
-        "Show the options in force on this node",
-        ok(
-            record(
-                node=NODE,
-                digest_id=text("The `digests` of two nodes can be compared if this is equal."),
-                file=text("The configuration file, or empty."),
-                options=array(
-                    record(
-                        name=text(),
-                        value=nullable(text("Keys are never shown.")),
-                        source=word("default, file, environment, flag, setting"),
-                        reloadable=flag(),
-                        secret=flag(),
-                        digests=Maybe(array(text(), "A keyed digest for each key; `NAME:DIGEST` if it has a name.")),
-                    )
-                ),
-            )
-        ),
-        query={"brief": text("`1` gives a list of more than 1,000 keys one digest for all.", examples=["1"])},
-    ),
-    "POST /grapevine/v1/reload": Operation(
-        "reload",
-        "Read the configuration and key files again",
-        {200: Answer("Done.", ref("Reload")), 409: Answer("Refused; nothing has changed.", ref("Reload"))},
-        "Only the node that is asked reloads, as after SIGHUP.",
-    ),
-    "GET /grapevine/v1/settings": Operation(
-        "listSettings",
-        "List the settings of the whole cluster",
-        ok(
-            record(
-                node=NODE,
-                settings=array(
-                    record(
-                        name=text(),
-                        value=text("The value in force on this node."),
-                        started_with=text("The value of its option."),
-                        source=word("start, setting, ignored", "`ignored`: this node does not know the name or value."),
-                        range=text(),
-                        has_effect=Maybe(flag("False for a threshold that no policy of this node uses.")),
-                        help=Maybe(text()),
-                        set_to=Maybe(text("The value of the setting, if it is set.")),
-                        origin=Maybe(text("The node at which it was set.")),
-                        version_ms=Maybe(integer("When, in Unix time.")),
-                    )
-                ),
-            )
-        ),
-    ),
-    "PUT /grapevine/v1/settings/{id}": Operation(
-        "setSetting",
-        "Override an option on all nodes",
-        ok(record(name=text(), value=text(), status=word("set"))),
-        "Of two changes the later one wins. Settings are not on disk: they last as long as one node runs.",
-        segment=SETTING,
-        body=record(value=anything("Within the range of the option.", type=["string", "number"])),
-        example={"value": "info"},
-        refusals=(
-            Refusal(400, "invalid_type", "There is no such setting, or the value is missing or out of range."),
-            Refusal(400, "setting_has_no_effect", "No routing policy of this node uses the setting.", "PlainError"),
-        ),
-    ),
-    "DELETE /grapevine/v1/settings/{id}": Operation(
-        "unsetSetting",
-        "Return to the option of each node",
-        ok(record(name=text(), status=word("unset"))),
-        segment=SETTING,
-        refusals=(Refusal(400, "invalid_type", "The setting is not set."),),
-    ),
-}
-
-
-def key_step(name: str, summary: str, done: str, body: Json, refused: str) -> Operation:
-    return Operation(
-        name,
-        summary,
-        ok(record(key=text("The id of the key."), status=word(done))),
-        "A step of a rotation, at this node only. `vinectl keys` takes the steps in order on all nodes.",
-        body=body,
-        refusals=(
-            BAD_BODY,
-            Refusal(403, "forbidden", "The node has no API key at all."),
-            Refusal(409, "key_step_refused", f"The node has no key ring, or {refused}."),
-            Refusal(500, "internal_error", "The file of the key ring cannot be written."),
-        ),
-    )
-
-
-KEY_ID = record(id=text("The id of a key.", pattern="^[0-9a-fA-F]{16}$"))
-
-KEYS = {
-    "GET /grapevine/v1/keys": Operation(
-        "listKeys",
-        "List the ids of this node's cluster keys",
-        ok(
-            record(
-                node=NODE,
-                encrypted=flag("Whether it has a key ring."),
-                applied=flag("Whether the mesh uses the ring as it is listed."),
-                keys=array(text()),
-                active=text("The key in use."),
-                fingerprint=text("Equal on nodes that compute equal fingerprints of prompts."),
-            )
-        ),
-        "Keys themselves are never sent out.",
-    ),
-    "POST /grapevine/v1/keys/install": key_step(
-        "installKey",
-        "Add a key to the ring",
-        "installed",
-        record(sealed=text("The new key, encrypted with one that the node has.")),
-        "the ring is full, or the key is not sealed for this node",
-    ),
-    "POST /grapevine/v1/keys/use": key_step("useKey", "Use a key of the ring", "in use", KEY_ID, "lacks the key"),
-    "POST /grapevine/v1/keys/retire": key_step(
-        "retireKey", "Take a key out of the ring", "retired", KEY_ID, "uses the key. An unknown key is no error"
     ),
 }
