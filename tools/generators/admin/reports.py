@@ -47,6 +47,7 @@ def finding_kinds() -> list[str]:
 NAMED = {
     "counts": mapping(integer()),
     "counts_by_name": mapping(mapping(integer())),
+    "rank_apis": array(word("chat, completions, responses, messages")),
     "rules": array(ref("Rule")),
     "finding_kind": text(enum=finding_kinds()),
 }
