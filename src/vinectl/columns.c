@@ -49,12 +49,18 @@ static struct figure_text show_figure(const struct gv_report_record *record,
     return figure_text(gv_report_figure(field, item), field->unit, is_estimate);
 }
 
-struct figure_text figure_at(const struct gv_report_record *record, const void *item, size_t offset)
+static const struct gv_report_field *field_at(const struct gv_report_record *record, size_t offset)
 {
     const struct gv_report_field *field = record->fields;
     while (field->offset != offset) {
         field++;
     }
+    return field;
+}
+
+struct figure_text figure_at(const struct gv_report_record *record, const void *item, size_t offset)
+{
+    const struct gv_report_field *field = field_at(record, offset);
     GV_ASSERT(gv_member_is_figure(field));
     return show_figure(record, field, item);
 }
@@ -101,6 +107,12 @@ static void add_cell(struct table *table, const struct gv_report_record *record,
         const char *text = gv_or_empty(*(const char *const *)gv_member_of(field, item));
         table_text(table, field->unit == GV_UNIT_URL ? address_of(text) : text);
     }
+}
+
+void columns_add_at(struct table *table, const struct gv_report_record *record, const void *item,
+                    size_t offset)
+{
+    add_cell(table, record, field_at(record, offset), item);
 }
 
 /* An object that is absent has empty cells. */

@@ -24,6 +24,8 @@ const char *address_of(const char *url);
 /* The macros below check the types and call these. */
 struct figure_text figure_at(const struct gv_report_record *record, const void *item,
                              size_t offset);
+void columns_add_at(struct table *table, const struct gv_report_record *record, const void *item,
+                    size_t offset);
 void columns_init(struct table *table, const struct gv_report_record *record,
                   const char *const *more);
 void columns_add(struct table *table, const struct gv_report_record *record, const void *item);
@@ -33,6 +35,12 @@ void columns_add(struct table *table, const struct gv_report_record *record, con
     figure_at(gv_report_##record##_record(), (const struct gv_report_##record *){item},            \
               offsetof(struct gv_report_##record, field))                                          \
         .text
+
+/** Add the cell of one field of `*item`, which may be NULL. A figure is sorted by its value. */
+#define CELL_ADD(table, record, item, field)                                                       \
+    columns_add_at(table, gv_report_##record##_record(),                                           \
+                   (const struct gv_report_##record *){item},                                      \
+                   offsetof(struct gv_report_##record, field))
 
 /** Begin a table with the columns of a record. `more` are further titles as for table_init(), or
  * NULL. */
