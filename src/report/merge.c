@@ -53,21 +53,30 @@ static int compare_places(const void *first, const void *second)
     return (a->place > b->place) - (a->place < b->place);
 }
 
+/* A key may lie in a FLAT field. `*has_key` is set if there is one. */
+static int compare_key_fields(const struct gv_report_record *record, const void *a, const void *b,
+                              bool *has_key)
+{
+    int order = 0;
+    for (size_t i = 0; i < record->field_count && order == 0; i++) {
+        const struct gv_report_field *field = &record->fields[i];
+        if (field->merge == GV_MERGE_KEY) {
+            order = strcmp(gv_member_text(field, a), gv_member_text(field, b));
+            *has_key = true;
+        } else if (field->type == GV_REPORT_FLAT && field->presence == GV_REPORT_ALWAYS) {
+            order = compare_key_fields(field->record(), gv_member_of(field, a),
+                                       gv_member_of(field, b), has_key);
+        }
+    }
+    return order;
+}
+
 /* Items without a key are never equal. */
 static int compare_keys(const struct source *a, const struct source *b)
 {
     bool has_key = false;
-    for (size_t i = 0; i < a->record->field_count; i++) {
-        const struct gv_report_field *field = &a->record->fields[i];
-        if (field->merge == GV_MERGE_KEY) {
-            int order = strcmp(gv_member_text(field, a->item), gv_member_text(field, b->item));
-            if (order != 0) {
-                return order;
-            }
-            has_key = true;
-        }
-    }
-    return has_key ? 0 : compare_places(a, b);
+    int order = compare_key_fields(a->record, a->item, b->item, &has_key);
+    return has_key ? order : compare_places(a, b);
 }
 
 static int by_key_and_place(const void *first, const void *second)
@@ -81,9 +90,11 @@ static void merge_figure(const struct gv_report_field *field, struct sources sou
     struct gv_maybe_number total = {};
     GV_EACH (source, sources) {
         struct gv_maybe_number figure = gv_report_figure(field, source->item);
+        bool is_better =
+            field->merge == GV_MERGE_MIN ? figure.value < total.value : figure.value > total.value;
         if (field->merge == GV_MERGE_SUM && figure.is_known) {
             total = gv_known_number(total.value + figure.value);
-        } else if (figure.is_known && (!total.is_known || figure.value > total.value)) {
+        } else if (figure.is_known && (!total.is_known || is_better)) {
             total = figure;
         }
     }
@@ -92,6 +103,13 @@ static void merge_figure(const struct gv_report_field *field, struct sources sou
     }
     if (total.is_known) {
         gv_member_set_figure(field, sum, total.value);
+    }
+}
+
+static void merge_flag(const struct gv_report_field *field, struct sources sources, bool *any)
+{
+    GV_EACH (source, sources) {
+        *any = *any || *(const bool *)gv_member_of(field, source->item);
     }
 }
 
@@ -174,7 +192,9 @@ static void merge_record(struct gv_report_memory *memory, const struct gv_report
             merge_nested(memory, field, sources, sum);
         } else if (field->merge == GV_MERGE_JOIN) {
             join_lists(memory, field, sources, gv_member_in(field, sum));
-        } else if (field->merge == GV_MERGE_SUM || field->merge == GV_MERGE_MAX) {
+        } else if (field->merge == GV_MERGE_ANY) {
+            merge_flag(field, sources, gv_member_in(field, sum));
+        } else if (field->merge != GV_MERGE_FIRST && gv_member_is_figure(field)) {
             merge_figure(field, sources, sum);
         } else {
             take_first(field, sources, sum);

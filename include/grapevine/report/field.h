@@ -51,6 +51,8 @@ enum gv_report_rule : uint8_t {
     GV_MERGE_KEY,
     GV_MERGE_SUM,
     GV_MERGE_MAX,
+    GV_MERGE_MIN,
+    GV_MERGE_ANY,
     GV_MERGE_JOIN
 };
 

@@ -12,6 +12,8 @@ static const struct gv_report_record *(*const records[])(void) = {
 #define VALUE(...)
 #define OBJECT(...)
 #define FLAT(...)
+#define MAYBE_FLAT(...)
+#define SOURCE
 #define LIST(...)
 #define VALUES(...)
 #define MAP(...)
@@ -53,12 +55,16 @@ static json_t *draw_value(struct drawing *drawing, const struct gv_report_field 
     case GV_REPORT_FLAG:
         return json_boolean(below(drawing, 2) == 0);
     case GV_REPORT_COUNT:
+    case GV_REPORT_INTEGER:
+    case GV_REPORT_ID:
         return json_integer((json_int_t)below(drawing, 3) *
                             (json_int_t)(GV_REPORT_EXACT_COUNT / 2));
     case GV_REPORT_NUMBER:
         return json_real((double)below(drawing, 3) / 4);
     case GV_REPORT_JSON:
         return json_pack("{s:[i]}", "any", 1);
+    case GV_REPORT_SOURCE:
+        return nullptr; /* it is no member of the JSON */
     case GV_REPORT_OBJECT:
     case GV_REPORT_FLAT:
         return draw_record(drawing, field->record());
@@ -144,6 +150,9 @@ static void check_row(const struct gv_report_record *record, const struct gv_rep
                            [GV_MERGE_KEY] = field->type == GV_REPORT_TEXT,
                            [GV_MERGE_SUM] = is_figure,
                            [GV_MERGE_MAX] = is_figure,
+                           [GV_MERGE_MIN] = is_figure,
+                           [GV_MERGE_ANY] =
+                               field->type == GV_REPORT_FLAG && field->presence == GV_REPORT_ALWAYS,
                            [GV_MERGE_JOIN] = is_list};
     CU_ASSERT(allows[field->merge]);
     if (is_list || field->type == GV_REPORT_JSON) {
@@ -156,7 +165,8 @@ static void check_row(const struct gv_report_record *record, const struct gv_rep
         CU_ASSERT_EQUAL(field->record()->field_count, 1);
     } else if (field->type == GV_REPORT_FLAT) {
         for (size_t i = 0; i < field->record()->field_count; i++) {
-            CU_ASSERT_EQUAL(count_names(record, field->record()->fields[i].name), 1);
+            const struct gv_report_field *inner = &field->record()->fields[i];
+            CU_ASSERT(inner->type == GV_REPORT_FLAT || count_names(record, inner->name) == 1);
         }
     }
 }
@@ -233,6 +243,37 @@ static void each_field_is_merged_by_its_rule_and_lists_keep_their_order(void)
     const struct gv_report_levels_list both = {.items = levels, .count = 2};
     struct gv_report_levels merged = GV_REPORT_MERGE(&memory, levels, &both);
     CU_ASSERT(merged.in_flight.is_known && !merged.waiting.is_known && !merged.kv_usage.is_known);
+    gv_report_memory_deinit(&memory);
+}
+
+static void the_least_known_figure_and_any_true_flag_win(void)
+{
+    gv_report_memory_init(&memory);
+    struct gv_report_usage_sum sums[] = {{.idle_s = gv_known_count(7)},
+                                         {},
+                                         {.idle_s = gv_known_count(3)},
+                                         {.idle_s = gv_known_count(5)}};
+    const struct gv_report_usage_sum_list all = {.items = sums, .count = 4};
+    CU_ASSERT_EQUAL(GV_REPORT_MERGE(&memory, usage_sum, &all).idle_s.value, 3);
+    struct gv_report_session rows[] = {{}, {.estimated = true}, {}};
+    struct gv_report_session_list some = {.items = rows, .count = 3};
+    CU_ASSERT(GV_REPORT_MERGE(&memory, session, &some).estimated);
+    some.count = 1;
+    CU_ASSERT_FALSE(GV_REPORT_MERGE(&memory, session, &some).estimated);
+    gv_report_memory_deinit(&memory);
+}
+
+static void a_key_in_a_flat_field_joins_items(void)
+{
+    gv_report_memory_init(&memory);
+    struct gv_report_merged_sessions all =
+        GV_REPORT_DECODE(&memory, merged_sessions,
+                         parse("{\"sessions\":[{\"id\":\"b\",\"requests\":1},{\"id\":\"a\"},{"
+                               "\"id\":\"b\",\"requests\":2}]}"));
+    const struct gv_report_merged_sessions_list one = {.items = &all, .count = 1};
+    all = GV_REPORT_MERGE(&memory, merged_sessions, &one);
+    CU_ASSERT_EQUAL_FATAL(all.sessions.count, 2);
+    CU_ASSERT_EQUAL(all.sessions.items[0].session.requests, 3);
     gv_report_memory_deinit(&memory);
 }
 
@@ -314,6 +355,8 @@ GV_SUITE("report/records", GV_CASE(valid_json_returns_unchanged_and_other_json_b
          GV_CASE(an_absent_figure_differs_from_zero_and_a_malformed_one_is_absent),
          GV_CASE(a_text_that_is_no_utf8_is_written_with_escapes),
          GV_CASE(each_field_is_merged_by_its_rule_and_lists_keep_their_order),
+         GV_CASE(the_least_known_figure_and_any_true_flag_win),
+         GV_CASE(a_key_in_a_flat_field_joins_items),
          GV_CASE(merging_in_steps_gives_the_same_however_nodes_are_grouped),
          GV_CASE(a_sorted_list_keeps_its_best_items_and_equal_ones_in_order),
          GV_CASE(a_report_for_which_memory_ran_out_is_not_encoded))
