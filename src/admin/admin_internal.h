@@ -173,7 +173,8 @@ void gv_cluster_api_trees(const struct gv_admin_parts *, const struct gv_admin_r
 void gv_cluster_api_digest(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
 /* config_api.c */
-json_t *gv_config_api_json(const struct gv_admin_parts *parts, bool is_brief);
+struct gv_report_config gv_config_api_report(struct gv_report_memory *memory,
+                                             const struct gv_admin_parts *parts, bool is_brief);
 void gv_config_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
                        struct gv_response *);
 void gv_config_api_reload(const struct gv_admin_parts *, const struct gv_admin_request *,
@@ -185,7 +186,8 @@ void gv_explain_api_run(const struct gv_admin_parts *, const struct gv_admin_req
 void gv_tenants_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
                         struct gv_response *);
 /* keys_api.c */
-json_t *gv_keys_api_json(const struct gv_admin_parts *parts);
+struct gv_report_keys gv_keys_api_report(struct gv_report_memory *memory,
+                                         const struct gv_admin_parts *parts);
 void gv_keys_api_list(const struct gv_admin_parts *, const struct gv_admin_request *,
                       struct gv_response *);
 void gv_keys_api_install(const struct gv_admin_parts *, const struct gv_admin_request *,

@@ -9,30 +9,36 @@
 #include "admin/json_input.h"
 #include "grapevine/mesh/keys.h"
 
-static json_t *id_json(struct gv_key_id id)
+static const char *id_text(struct gv_report_memory *memory, struct gv_key_id id)
 {
     char text[GV_KEY_ID_TEXT_BYTES];
-    return json_string(gv_key_id_format(id, text));
+    return gv_report_string(memory, gv_key_id_format(id, text));
 }
 
-json_t *gv_keys_api_json(const struct gv_admin_parts *parts)
+struct gv_report_keys gv_keys_api_report(struct gv_report_memory *memory,
+                                         const struct gv_admin_parts *parts)
 {
     struct gv_mesh_keys keys;
     gv_mesh_keys_list(parts->mesh, &keys);
-    json_t *ids = json_array();
+    struct gv_report_keys report = {
+        .node = parts->shared->node_name,
+        .encrypted = keys.count > 0,
+        .applied = keys.applied,
+        .active = id_text(memory, keys.active),
+        .fingerprint = id_text(memory, keys.fingerprint),
+    };
     for (uint32_t i = 0; i < keys.count; i++) {
-        json_array_append_new(ids, id_json(keys.ids[i]));
+        gv_report_add_line(memory, &report.keys, id_text(memory, keys.ids[i]));
     }
-    return json_pack("{s:s, s:b, s:b, s:o, s:o, s:o}", "node", parts->shared->node_name,
-                     "encrypted", keys.count > 0, "applied", (int)keys.applied, "keys", ids,
-                     "active", id_json(keys.active), "fingerprint", id_json(keys.fingerprint));
+    return report;
 }
 
 void gv_keys_api_list(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                       struct gv_response *response)
 {
     (void)request;
-    gv_response_json(response, 200, gv_keys_api_json(parts));
+    struct gv_report_keys report = gv_keys_api_report(&response->memory, parts);
+    GV_RESPOND(response, 200, keys, &report);
 }
 
 /* Copy the text `name` of the body; false when the response is a problem. */
@@ -66,7 +72,8 @@ static void respond(struct gv_response *response, enum gv_err err, struct gv_key
     char text[GV_KEY_ID_TEXT_BYTES];
     (void)gv_key_id_format(id, text);
     if (err == GV_OK) {
-        gv_response_json(response, 200, json_pack("{s:s, s:s}", "key", text, "status", done));
+        struct gv_report_key_step step = {.key = text, .status = done};
+        GV_RESPOND(response, 200, key_step, &step);
     } else if (err == GV_EMISMATCH) {
         gv_response_problem(response, GV_PROBLEM_KEY_STEP, "this node has no --mesh-keyring");
     } else if (err == GV_ENOTFOUND) {

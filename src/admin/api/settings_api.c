@@ -61,9 +61,10 @@ static bool has_effect(const struct gv_proxy_shared *shared, const char *name)
     return true;
 }
 
-/* The value in effect on this node, where it comes from, and the range of the option. */
-static json_t *setting_json(const struct gv_admin_parts *parts, const char *name,
-                            const struct gv_mesh_setting *set)
+/* Add the value in effect on this node, where it comes from, and the range of the option. */
+static void add_setting(struct gv_report_memory *memory, struct gv_report_setting_list *list,
+                        const struct gv_admin_parts *parts, const char *name,
+                        const struct gv_mesh_setting *set)
 {
     struct gv_settings started = gv_settings_of(parts->shared->config);
     struct gv_settings now = started;
@@ -77,22 +78,25 @@ static json_t *setting_json(const struct gv_admin_parts *parts, const char *name
         is_in_effect = is_in_effect && gv_setting_format(name, &now, value, sizeof value) == GV_OK;
         gv_option_range(option, range);
     }
-    json_t *json = json_pack("{s:s, s:s, s:s, s:s, s:s}", "name", name, "value",
-                             is_in_effect ? value : flag, "started_with", flag, "source",
-                             is_in_effect  ? "setting"
-                             : set != NULL ? "ignored"
-                                           : "start",
-                             "range", range);
-    if (json != NULL && option != NULL) {
-        json_object_set_new(json, "has_effect", json_boolean(has_effect(parts->shared, name)));
-        json_object_set_new(json, "help", json_string(option->help));
+    struct gv_report_setting setting = {
+        .name = name,
+        .value = gv_report_string(memory, is_in_effect ? value : flag),
+        .started_with = gv_report_string(memory, flag),
+        .source = is_in_effect     ? "setting"
+                  : set != nullptr ? "ignored"
+                                   : "start",
+        .range = gv_report_string(memory, range),
+    };
+    if (option != nullptr) {
+        setting.has_effect = gv_known_flag(has_effect(parts->shared, name));
+        setting.help = option->help;
     }
-    if (json != NULL && set != NULL) {
-        json_object_set_new(json, "set_to", json_string(set->value));
-        json_object_set_new(json, "origin", json_string(set->origin));
-        json_object_set_new(json, "version_ms", json_integer((json_int_t)set->version_ms));
+    if (set != nullptr) {
+        setting.set_to = set->value;
+        setting.origin = set->origin;
+        setting.version_ms = gv_known_count(set->version_ms);
     }
-    return json;
+    GV_REPORT_APPEND(memory, list, &setting);
 }
 
 void gv_settings_api_list(const struct gv_admin_parts *parts,
@@ -101,20 +105,20 @@ void gv_settings_api_list(const struct gv_admin_parts *parts,
     (void)request;
     struct gv_mesh_setting settings[GV_SETTINGS_MAX];
     uint32_t count = read_all(parts, settings);
-    json_t *list = json_array();
+    struct gv_report_settings report = {.node = parts->shared->node_name};
     const char *const *names = gv_setting_names();
     for (size_t i = 0; names[i] != NULL; i++) {
-        json_array_append_new(list, setting_json(parts, names[i], find(settings, count, names[i])));
+        add_setting(&response->memory, &report.settings, parts, names[i],
+                    find(settings, count, names[i]));
     }
     for (uint32_t i = 0; i < count; i++) { /* names that only nodes of another version know */
         struct gv_settings ignored = gv_settings_of(parts->shared->config);
         char text[GV_SETTING_VALUE_MAX];
         if (gv_setting_format(settings[i].name, &ignored, text, sizeof text) != GV_OK) {
-            json_array_append_new(list, setting_json(parts, settings[i].name, &settings[i]));
+            add_setting(&response->memory, &report.settings, parts, settings[i].name, &settings[i]);
         }
     }
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:o}", "node", parts->shared->node_name, "settings", list));
+    GV_RESPOND(response, 200, settings, &report);
 }
 
 static void write_setting(const struct gv_admin_parts *parts, const char *name, const char *value,
@@ -127,10 +131,9 @@ static void write_setting(const struct gv_admin_parts *parts, const char *name, 
         return;
     }
     gv_setting_writes_add(parts->setting_writes, name, value);
-    gv_response_json(response, 200,
-                     value == NULL ? json_pack("{s:s, s:s}", "name", name, "status", "unset")
-                                   : json_pack("{s:s, s:s, s:s}", "name", name, "value", value,
-                                               "status", "set"));
+    struct gv_report_setting_change change = {
+        .name = name, .value = value, .status = value == nullptr ? "unset" : "set"};
+    GV_RESPOND(response, 200, setting_change, &change);
 }
 
 /* The body is {"value": "0.5"}; a number is converted to text. */

@@ -196,8 +196,10 @@ void gv_dashboard_add_details(struct gv_report_memory *memory, const struct gv_a
         gv_session_counts_report(memory, parts->shared->turn_log, gv_session_clock_now());
     report->status = gv_report_keep(memory, gv_cluster_api_membership(parts));
     if (json_array_size(json_object_get(report->status, "members")) > 1) {
-        report->config = gv_report_keep(memory, gv_config_api_json(parts, true));
-        report->keys = gv_report_keep(memory, gv_keys_api_json(parts));
+        struct gv_report_config config = gv_config_api_report(memory, parts, true);
+        struct gv_report_keys keys = gv_keys_api_report(memory, parts);
+        report->config = gv_report_keep(memory, GV_REPORT_ENCODE(memory, config, &config));
+        report->keys = gv_report_keep(memory, GV_REPORT_ENCODE(memory, keys, &keys));
     }
 }
 

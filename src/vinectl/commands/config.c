@@ -15,7 +15,7 @@
 #define VALUE_BYTES_SHOWN 1000 /* of a longer list, only -o wide and JSON have the rest */
 
 /* With words: the options whose name has one of them. Without: those that were set. */
-static bool is_wanted(const struct context *context, const json_t *option)
+static bool is_wanted(const struct context *context, const struct gv_report_option *option)
 {
     for (int i = 0; i < context->arg_count; i++) {
         char word[100];
@@ -23,82 +23,78 @@ static bool is_wanted(const struct context *context, const json_t *option)
         for (char *at = word; (at = strchr(at, '_')) != NULL;) {
             *at = '-';
         }
-        if (strstr(text_of(option, "name"), word) != NULL) {
+        if (strstr(option->name, word) != NULL) {
             return true;
         }
     }
     return context->arg_count == 0 &&
-           (context->wide || context->json || strcmp(text_of(option, "source"), "default") != 0);
+           (context->wide || context->json || strcmp(option->source, "default") != 0);
 }
 
-static void add_source(struct table *table, const json_t *option)
+static void add_source(struct table *table, const struct gv_report_option *option)
 {
-    const char *source = text_of(option, "source");
+    const char *source = option->source;
     /* A process keeps its flags and environment; keys may be in a file that they name. */
-    bool is_fixed = (strcmp(source, "flag") == 0 || strcmp(source, "environment") == 0) &&
-                    !flag_of(option, "secret");
+    bool is_fixed =
+        (strcmp(source, "flag") == 0 || strcmp(source, "environment") == 0) && !option->secret;
     table_text(table, source);
-    table_text(table, strcmp(source, "setting") == 0               ? "settings"
-                      : flag_of(option, "reloadable") && !is_fixed ? "reload"
-                                                                   : "restart");
+    table_text(table, strcmp(source, "setting") == 0    ? "settings"
+                      : option->reloadable && !is_fixed ? "reload"
+                                                        : "restart");
 }
 
 static void add_value(const struct context *context, struct table *table, const char *value)
 {
     bool is_long = !context->wide && strlen(value) > VALUE_BYTES_SHOWN;
     const char *rest = is_long ? strchr(value + VALUE_BYTES_SHOWN, ' ') : NULL;
-    if (rest == NULL) {
-        table_text(table, value);
-        return;
-    }
-    json_t *text = json_sprintf("%.*s ... (-o wide shows all)", (int)(rest - value), value);
-    table_text(table, json_string_value(text));
-    json_decref(text);
+    table_text(table, rest == nullptr ? value
+                                      : gv_report_print(scratch, "%.*s ... (-o wide shows all)",
+                                                        (int)(rest - value), value));
 }
 
-static void print_options(const struct context *context, const json_t *config, size_t total)
+static void print_options(const struct context *context, const struct gv_report_config *config,
+                          size_t total)
 {
     static const char *const names[] = {"OPTION", "SOURCE", "CHANGE-BY", "VALUE", NULL};
-    const json_t *options = json_object_get(config, "options");
-    const char *file = text_of(config, "file");
     struct table table;
-    size_t at;
-    json_t *option;
     table_init(&table, names);
-    json_array_foreach(options, at, option)
-    {
-        table_text(&table, text_of(option, "name"));
+    GV_EACH (option, config->options) {
+        table_text(&table, option->name);
         add_source(&table, option);
-        add_value(context, &table, text_of(option, "value"));
+        add_value(context, &table, gv_or_empty(option->value));
     }
     table_print(&table, context->headers);
     table_deinit(&table);
-    print_line(stdout, "node %s, %s%s: %zu of %zu options%s", text_of(config, "node"),
-               file[0] != '\0' ? "file " : "no file", file, json_array_size(options), total,
+    print_line(stdout, "node %s, %s%s: %zu of %zu options%s", config->node,
+               config->file[0] != '\0' ? "file " : "no file", config->file, config->options.count,
+               total,
                context->arg_count == 0 && !context->wide ? "; -o wide shows defaults, too" : "");
 }
 
 /* Add the names of the wanted options of `config` to the object `wanted`. */
-static void note_wanted(const struct context *context, const json_t *config, json_t *wanted)
+static void note_wanted(const struct context *context, const struct gv_report_config *config,
+                        json_t *wanted)
 {
-    size_t at;
-    json_t *option;
-    json_array_foreach(json_object_get(config, "options"), at, option)
-    {
+    GV_EACH (option, config->options) {
         if (is_wanted(context, option)) {
-            json_object_set_new(wanted, text_of(option, "name"), json_true());
+            json_object_set_new(wanted, option->name, json_true());
         }
     }
 }
 
-static void keep_wanted(json_t *config, const json_t *wanted)
+/* Drop the other options from `config`, and from the `json` that it was decoded from. */
+static void keep_wanted(struct gv_report_config *config, json_t *json, const json_t *wanted)
 {
-    json_t *options = json_object_get(config, "options");
-    for (size_t i = json_array_size(options); i > 0; i--) {
-        if (json_object_get(wanted, text_of(json_array_get(options, i - 1), "name")) == NULL) {
-            json_array_remove(options, i - 1);
+    struct gv_report_option_list kept = {};
+    json_t *sources = json_array();
+    GV_EACH (option, config->options) {
+        if (json_object_get(wanted, option->name) != nullptr) {
+            GV_REPORT_APPEND(scratch, &kept, option);
+            json_array_append(sources, option->source_json);
         }
     }
+    config->options = kept;
+    json_object_set_new(json, GV_REPORT_NAME(config, options), sources);
 }
 
 /* false: a message was printed. */
@@ -115,64 +111,66 @@ static bool words_have_matched(const struct context *context, const json_t *want
 static enum outcome show_one(const struct context *context, json_t *wanted)
 {
     enum outcome outcome = OUTCOME_OK;
-    json_t *config = ask_one(context, PATH, gv_slice_of(NULL, 0), &outcome);
-    if (config == NULL) {
+    json_t *json = gv_report_keep(scratch, ask_one(context, PATH, gv_slice_of(NULL, 0), &outcome));
+    if (json == nullptr) {
         return outcome;
     }
-    size_t total = json_array_size(json_object_get(config, "options"));
-    note_wanted(context, config, wanted);
-    keep_wanted(config, wanted);
+    struct gv_report_config config = DECODE(config, json);
+    size_t total = config.options.count;
+    note_wanted(context, &config, wanted);
+    keep_wanted(&config, json, wanted);
     if (!words_have_matched(context, wanted)) {
         outcome = OUTCOME_USAGE;
     } else if (context->json) {
-        print_json(json_incref(config));
+        print_json(json_incref(json));
     } else {
-        print_options(context, config, total);
+        print_options(context, &config, total);
     }
-    json_decref(config);
     return outcome;
 }
 
 /* ---- config --all-nodes ---- */
 
-static void add_group(const struct context *context, struct table *table, const json_t *option,
-                      const json_t *nodes, bool is_all)
+static void add_group(const struct context *context, struct table *table,
+                      const struct gv_report_option *option, const char *nodes)
 {
-    struct gv_json_list digests = gv_json_join(json_object_get(option, "digests"), SIZE_MAX);
-    table_text(table, text_of(option, "name"));
-    table_text(table, is_all ? "(all)" : gv_json_join(nodes, SIZE_MAX).text);
+    const char *digests = gv_report_join(scratch, &option->digests, SIZE_MAX);
+    table_text(table, option->name);
+    table_text(table, nodes);
     add_source(table, option);
-    add_value(context, table, digests.text[0] != '\0' ? digests.text : text_of(option, "value"));
+    add_value(context, table, digests[0] != '\0' ? digests : gv_or_empty(option->value));
 }
 
-/* One row for each group of nodes that have the same value from the same source. */
+/* One row for each group of nodes that have the same value from the same source. `configs` has one
+ * item for each of the answers. */
 static void add_groups(const struct context *context, struct table *table,
-                       const struct answers *answers, const char *name)
+                       const struct answers *answers, const struct gv_report_config *configs,
+                       const char *name)
 {
-    const json_t **options = new_array(answers->count, sizeof *options);
+    const struct gv_report_option **options = new_array(answers->count, sizeof *options);
     for (size_t i = 0; i < answers->count; i++) {
-        options[i] = item_with(answers->items[i].json, "options", "name", name);
+        options[i] = GV_REPORT_FIND(configs[i].options, name, name);
     }
     for (size_t i = 0; i < answers->count; i++) {
-        const json_t *option = options[i];
-        json_t *nodes = json_array();
-        for (size_t k = i; option != NULL && k < answers->count; k++) {
-            if (json_equal(option, options[k])) {
-                json_array_append_new(nodes, json_string(answers->items[k].node));
-                options[k] = NULL;
+        const struct gv_report_option *option = options[i];
+        struct gv_report_line_list nodes = {};
+        for (size_t k = i; option != nullptr && k < answers->count; k++) {
+            if (options[k] != nullptr && json_equal(option->source_json, options[k]->source_json)) {
+                gv_report_add_line(scratch, &nodes, answers->items[k].node);
+                options[k] = nullptr;
             }
         }
-        if (option != NULL) {
-            add_group(context, table, option, nodes,
-                      json_array_size(nodes) == answers->answered + answers->silent);
+        if (option != nullptr) {
+            bool is_all = nodes.count == answers->answered + answers->silent;
+            add_group(context, table, option,
+                      is_all ? "(all)" : gv_report_join(scratch, &nodes, SIZE_MAX));
         }
-        json_decref(nodes);
     }
     free(options);
 }
 
 static void print_all_options(const struct context *context, const struct answers *answers,
-                              json_t *wanted)
+                              const struct gv_report_config *configs, json_t *wanted)
 {
     static const char *const names[] = {"OPTION", "NODES", "SOURCE", "CHANGE-BY", "VALUE", NULL};
     struct table table;
@@ -181,7 +179,7 @@ static void print_all_options(const struct context *context, const struct answer
     table_init(&table, names);
     json_object_foreach(wanted, name, unused)
     {
-        add_groups(context, &table, answers, name);
+        add_groups(context, &table, answers, configs, name);
     }
     table_print(&table, context->headers);
     table_deinit(&table);
@@ -197,11 +195,13 @@ static enum outcome show_all(const struct context *context, json_t *wanted)
     if (!ask_all(context, PATH, gv_slice_of(NULL, 0), &answers, &outcome)) {
         return outcome;
     }
+    struct gv_report_config *configs = new_array(answers.count, sizeof *configs);
     for (size_t i = 0; i < answers.count; i++) {
-        note_wanted(context, answers.items[i].json, wanted);
+        configs[i] = DECODE(config, answers.items[i].json);
+        note_wanted(context, &configs[i], wanted);
     }
     for (size_t i = 0; i < answers.count; i++) {
-        keep_wanted(answers.items[i].json, wanted);
+        keep_wanted(&configs[i], answers.items[i].json, wanted);
     }
     outcome = answers_outcome(&answers, true);
     if (answers.answered > 0 && !words_have_matched(context, wanted)) {
@@ -209,8 +209,9 @@ static enum outcome show_all(const struct context *context, json_t *wanted)
     } else if (context->json) {
         print_verdict_json(&answers, json_pack("{s:o}", "nodes", answers_json(&answers)));
     } else {
-        print_all_options(context, &answers, wanted);
+        print_all_options(context, &answers, configs, wanted);
     }
+    free(configs);
     answers_deinit(&answers);
     return outcome;
 }
@@ -226,14 +227,10 @@ enum outcome config_command(const struct context *context)
 
 /* ---- reload ---- */
 
-static void print_list(const json_t *report, const char *member, const char *word)
+static void print_list(const char *node, const struct gv_report_line_list *lines, const char *word)
 {
-    size_t at;
-    json_t *line;
-    json_array_foreach(json_object_get(report, member), at, line)
-    {
-        print_line(stdout, "%s: %s %s", text_of(report, "node"), word,
-                   json_is_string(line) ? json_string_value(line) : "");
+    GV_EACH (line, *lines) {
+        print_line(stdout, "%s: %s %s", node, word, line->text);
     }
 }
 
@@ -243,18 +240,16 @@ static enum outcome conclude(const struct context *context, json_t *reports,
 {
     size_t silent = answers->silent;
     size_t reloaded = 0, refused = 0, warned = 0;
-    size_t at;
-    json_t *report;
-    json_array_foreach(reports, at, report)
-    {
-        reloaded += strcmp(text_of(report, "status"), "reloaded") == 0;
-        refused += strcmp(text_of(report, "status"), "refused") == 0;
-        warned += json_array_size(json_object_get(report, "warnings"));
+    for (size_t i = 0; i < json_array_size(reports); i++) {
+        struct gv_report_reload report = DECODE(reload, json_array_get(reports, i));
+        reloaded += gv_text_is(report.status, "reloaded");
+        refused += gv_text_is(report.status, "refused");
+        warned += report.warnings.count;
         if (!context->json) {
-            print_list(report, "changed", "changed");
-            print_list(report, "reasons", "refused:");
-            print_list(report, "warnings", "warning:");
-            print_list(report, "waiting", "waiting:");
+            print_list(report.node, &report.changed, "changed");
+            print_list(report.node, &report.reasons, "refused:");
+            print_list(report.node, &report.warnings, "warning:");
+            print_list(report.node, &report.waiting, "waiting:");
         }
     }
     size_t total = json_array_size(reports) + silent;

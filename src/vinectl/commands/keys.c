@@ -87,20 +87,13 @@ static enum outcome generate(const struct context *context)
 
 static bool has(const struct answer *answer, const char *id)
 {
-    size_t at;
-    const json_t *key;
-    json_array_foreach(json_object_get(answer->json, "keys"), at, key)
-    {
-        if (strcmp(json_string_value(key) == NULL ? "" : json_string_value(key), id) == 0) {
-            return true;
-        }
-    }
-    return false;
+    struct gv_report_keys ring = DECODE(keys, answer->json);
+    return GV_REPORT_FIND(ring.keys, text, id) != nullptr;
 }
 
 static bool uses(const struct answer *answer, const char *id)
 {
-    return strcmp(text_of(answer->json, "active"), id) == 0;
+    return gv_text_is(DECODE(keys, answer->json).active, id);
 }
 
 static bool is_member(const struct answer *answer)
@@ -141,7 +134,7 @@ static void ask_keys_again(const struct context *context, struct answers *answer
         ask_each(context, (struct question){.path = PATH}, answers);
         for (size_t i = 0; i < answers->count; i++) {
             const struct answer *answer = &answers->items[i];
-            applied = applied && (answer->json == NULL || flag_of(answer->json, "applied"));
+            applied = applied && (answer->json == NULL || DECODE(keys, answer->json).applied);
         }
         if (applied || round == ROUNDS) {
             return;
@@ -162,24 +155,18 @@ static bool ask_keys(const struct context *context, struct answers *answers, enu
 /* Do all nodes have the same keys, active key and fingerprints? */
 static bool have_same_keys(const struct answers *answers)
 {
-    const json_t *first = NULL;
+    struct gv_report_keys first = {};
     for (size_t i = 0; i < answers->count; i++) {
-        const json_t *json = answers->items[i].json;
-        if (json == NULL) {
+        if (answers->items[i].json == nullptr) {
             continue;
         }
-        if (first == NULL) {
-            first = json;
-        }
-        bool same = strcmp(text_of(json, "active"), text_of(first, "active")) == 0 &&
-                    strcmp(text_of(json, "fingerprint"), text_of(first, "fingerprint")) == 0 &&
-                    json_array_size(json_object_get(json, "keys")) ==
-                        json_array_size(json_object_get(first, "keys"));
-        size_t at;
-        const json_t *key;
-        json_array_foreach(json_object_get(first, "keys"), at, key)
-        {
-            same = same && has(&answers->items[i], json_string_value(key));
+        struct gv_report_keys ring = DECODE(keys, answers->items[i].json);
+        first = first.node == nullptr ? ring : first;
+        bool same = gv_text_is(ring.active, first.active) &&
+                    gv_text_is(ring.fingerprint, first.fingerprint) &&
+                    ring.keys.count == first.keys.count;
+        GV_EACH (key, first.keys) {
+            same = same && GV_REPORT_FIND(ring.keys, text, key->text) != nullptr;
         }
         if (!same) {
             return false;
@@ -195,15 +182,14 @@ static void print_table(const struct context *context, const struct answers *ans
     table_init(&table, names);
     for (size_t i = 0; i < answers->count; i++) {
         const struct answer *answer = &answers->items[i];
-        const json_t *keys = json_object_get(answer->json, "keys");
-        size_t rows = json_array_size(keys) == 0 ? 1 : json_array_size(keys);
-        for (size_t row = 0; row < rows; row++) {
-            const char *id = json_string_value(json_array_get(keys, row));
+        struct gv_report_keys ring = DECODE(keys, answer->json);
+        for (size_t row = 0; row == 0 || row < ring.keys.count; row++) {
+            const char *id = row < ring.keys.count ? ring.keys.items[row].text : nullptr;
             table_text(&table, answer->node);
             table_text(&table, answer->status);
             table_text(&table, id);
-            table_text(&table, id != NULL && uses(answer, id) ? "active" : "");
-            table_text(&table, text_of(answer->json, "fingerprint"));
+            table_text(&table, id != nullptr && gv_text_is(ring.active, id) ? "active" : "");
+            table_text(&table, ring.fingerprint);
         }
     }
     table_print(&table, context->headers);

@@ -14,34 +14,30 @@
 #include <string.h>
 
 /* The number of nodes on which the setting has the same source and the same cluster-wide value. */
-static size_t count_equal(const struct answers *answers, const json_t *setting)
+static size_t count_equal(const struct gv_report_settings_list *nodes,
+                          const struct gv_report_setting *setting)
 {
     size_t equal = 0;
-    for (size_t i = 0; i < answers->count; i++) {
-        const json_t *other =
-            item_with(answers->items[i].json, "settings", "name", text_of(setting, "name"));
-        equal += other != NULL &&
-                 strcmp(text_of(other, "source"), text_of(setting, "source")) == 0 &&
-                 strcmp(text_of(other, "set_to"), text_of(setting, "set_to")) == 0;
+    GV_EACH (node, *nodes) {
+        const struct gv_report_setting *other = GV_REPORT_FIND(node->settings, name, setting->name);
+        equal += other != nullptr && gv_text_is(other->source, setting->source) &&
+                 gv_text_is(other->set_to, gv_or_empty(setting->set_to));
     }
     return equal;
 }
 
-static size_t add_row(struct table *table, const struct answers *answers, const json_t *setting)
+static void add_row(struct table *table, const struct gv_report_setting *setting, size_t equal,
+                    size_t answered)
 {
-    static const char *const columns[] = {"name", "value", "source", "started_with", "range"};
-    char text[64];
-    size_t equal = count_equal(answers, setting);
-    for (size_t i = 0; i < sizeof columns / sizeof columns[0]; i++) {
-        table_text(table, text_of(setting, columns[i]));
-    }
-    snprintf(text, sizeof text, "%zu of %zu", equal, answers->answered);
-    table_text(table, text);
-    table_text(table, text_of(setting, "origin"));
-    table_text(table, json_is_false(json_object_get(setting, "has_effect"))
-                          ? "not used by the policy"
-                          : NULL);
-    return answers->answered - equal;
+    bool is_unused = setting->has_effect.is_known && !setting->has_effect.value;
+    table_text(table, setting->name);
+    table_text(table, setting->value);
+    table_text(table, setting->source);
+    table_text(table, setting->started_with);
+    table_text(table, setting->range);
+    table_text(table, gv_report_print(scratch, "%zu of %zu", equal, answered));
+    table_text(table, gv_or_empty(setting->origin));
+    table_text(table, is_unused ? "not used by the policy" : nullptr);
 }
 
 static enum outcome list(const struct context *context)
@@ -55,16 +51,21 @@ static enum outcome list(const struct context *context)
         return outcome;
     }
     json_t *own = answers.answered > 0 ? json_deep_copy(answers_own(&answers)) : json_object();
+    struct gv_report_settings shown = DECODE(settings, own);
+    struct gv_report_settings_list nodes = {};
+    for (size_t i = 0; i < answers.count; i++) {
+        GV_REPORT_APPEND(scratch, &nodes, &DECODE(settings, answers.items[i].json));
+    }
     size_t differing = 0;
-    size_t at;
-    json_t *setting;
     table_init(&table, names);
     static const char *const optional[] = {"STARTED-WITH", "RANGE", "SET BY", NULL};
     table.optional = optional;
-    json_array_foreach(json_object_get(own, "settings"), at, setting)
-    {
-        size_t others = add_row(&table, &answers, setting);
-        json_object_set_new(setting, "nodes_that_differ", json_integer((json_int_t)others));
+    GV_EACH (setting, shown.settings) {
+        size_t equal = count_equal(&nodes, setting);
+        size_t others = answers.answered - equal;
+        add_row(&table, setting, equal, answers.answered);
+        json_object_set_new(setting->source_json, "nodes_that_differ",
+                            json_integer((json_int_t)others));
         differing += others > 0;
     }
     if (context->json) {
@@ -102,8 +103,9 @@ static enum outcome change(const struct context *context, const char *name, cons
     if (answer != NULL && context->json) {
         print_json(json_incref(answer));
     } else if (answer != NULL) {
-        print_line(stdout, "%s: %s%s%s", name, text_of(answer, "status"),
-                   value == NULL ? "" : " to ", text_of(answer, "value"));
+        struct gv_report_setting_change done = DECODE(setting_change, answer);
+        print_line(stdout, "%s: %s%s%s", name, done.status, value == NULL ? "" : " to ",
+                   gv_or_empty(done.value));
     }
     json_decref(answer);
     json_decref(body);
