@@ -158,8 +158,9 @@ json_t *gv_engine_api_parse(struct gv_slice description);
 struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *,
                                           const struct gv_admin_request *, struct gv_response *);
 /* cluster_api.c */
-/** "mesh" and "members" of the status. A new reference, or NULL. */
-json_t *gv_cluster_api_membership(const struct gv_admin_parts *parts);
+/** That part of the status. NULL without memory. */
+const struct gv_report_membership *gv_cluster_api_membership(struct gv_report_memory *memory,
+                                                             const struct gv_admin_parts *parts);
 void gv_cluster_api_status(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
 void gv_cluster_api_nodes(const struct gv_admin_parts *, const struct gv_admin_request *,

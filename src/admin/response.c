@@ -61,15 +61,9 @@ void gv_response_error(struct gv_response *response, uint16_t status, const char
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    struct gv_buf shown; /* a text that was cut inside a character could not be sent as JSON */
-    gv_buf_init(&shown, GV_MEM_GENERAL, 6 * sizeof text);
-    enum gv_err err = gv_encoding_append_visible(&shown, gv_slice_text(text), GV_ENCODING_LINE);
-    struct gv_slice bytes = gv_buf_slice(&shown);
-    gv_response_json(response, status,
-                     err != GV_OK ? NULL
-                                  : json_pack("{s:s%, s:s}", "error", (const char *)bytes.data,
-                                              bytes.len, "code", code));
-    gv_buf_deinit(&shown);
+    /* A text that was cut inside a character could not be sent as JSON. */
+    const struct gv_report_plain_error error = {gv_report_text(&response->memory, text), code};
+    GV_RESPOND(response, status, plain_error, &error);
 }
 
 size_t gv_response_headers(const struct gv_response *response,

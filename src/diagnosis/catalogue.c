@@ -33,98 +33,106 @@ enum gv_severity gv_severity_named(const char *level)
 }
 
 /* All in one line, for events. */
-static json_t *whole_text(const struct gv_report_finding *finding)
+static const char *whole_text(struct gv_report_memory *memory, const struct gv_finding *finding)
 {
     const char *culprit = gv_or_empty(finding->culprit);
-    if (gv_or_empty(finding->evidence)[0] == '\0') {
-        return json_string(finding->title);
+    if (gv_text_is(finding->evidence, "")) {
+        return finding->title;
     }
-    return json_sprintf("%s. %s %s%s%s", finding->title, finding->evidence, culprit,
-                        culprit[0] != '\0' ? " " : "", gv_or_empty(finding->remedy));
+    return gv_report_print(memory, "%s. %s %s%s%s", finding->title, finding->evidence, culprit,
+                           culprit[0] != '\0' ? " " : "", gv_or_empty(finding->remedy));
 }
 
-void gv_findings_add(json_t *findings, struct gv_finding finding)
+void gv_findings_add(struct gv_findings *findings, struct gv_finding finding)
 {
-    const char *subject = json_string_value(finding.subject);
-    json_t *present = json_object_get(findings, subject);
-    struct gv_report_finding added = {.level = gv_severity_name(finding.severity),
-                                      .kind = gv_catalogue[finding.id].kind,
-                                      .title = json_string_value(finding.title),
-                                      .evidence = json_string_value(finding.evidence),
-                                      .culprit = json_string_value(finding.culprit),
-                                      .remedy = json_string_value(finding.remedy),
-                                      .count = 1,
-                                      .since_ms = finding.since_ms};
-    if (present != NULL) {
-        json_t *count = json_object_get(present, GV_REPORT_NAME(finding, count));
-        json_integer_set(count, json_integer_value(count) + 1);
-    } else if (added.title != nullptr) {
-        json_t *text = whole_text(&added);
-        added.text = json_string_value(text);
-        json_object_set_new(findings, subject, GV_REPORT_ENCODE(nullptr, finding, &added));
-        json_decref(text);
-    }
-    json_t *moved[] = {finding.subject, finding.title, finding.evidence, finding.culprit,
-                       finding.remedy};
-    for (size_t i = 0; i < sizeof moved / sizeof moved[0]; i++) {
-        json_decref(moved[i]);
-    }
-}
-
-struct gv_report_named_finding_list gv_findings_report(struct gv_report_memory *memory,
-                                                       json_t *findings)
-{
-    json_t *json = json_pack("{s:O?}", GV_REPORT_NAME(part, findings), findings);
-    return GV_REPORT_DECODE(memory, part, gv_report_keep(memory, json)).findings;
-}
-
-/* One name that is not UTF-8 must not make an observation disappear. */
-static json_t *string_of(const char *text)
-{
-    json_t *json = json_string(text);
-    return json != NULL ? json : json_string("(not UTF-8)");
-}
-
-json_t *gv_observation_new(enum gv_finding_id id, const char *subject, const char *detail)
-{
-    const struct gv_wording *row = &gv_catalogue[id];
-    const char *level = row->impact == GV_IMPACT_NOTE      ? "note"
-                        : row->impact == GV_IMPACT_UNTRIED ? "untried"
-                                                           : "finding";
-    return json_pack("{s:s, s:s, s:s+, s:s, s:s, s:s?, s:o, s:o}", "level", level, "check",
-                     row->check, "problem", row->title, ".", "lost", row->consequence, "remedy",
-                     row->remedy, "flag", row->option[0] != '\0' ? row->option : NULL, "subject",
-                     string_of(subject), "detail", string_of(detail));
-}
-
-void gv_findings_add_observed(json_t *findings, enum gv_finding_id id, const char *noun,
-                              const json_t *observations)
-{
-    const struct gv_wording *row = &gv_catalogue[id];
-    const json_t *first = json_array_get(observations, 0);
-    if (first == NULL) {
+    const char *subject = finding.subject != nullptr ? finding.subject : finding.title;
+    struct gv_report_named_finding *present = GV_REPORT_FIND(findings->list, subject, subject);
+    if (present != nullptr) {
+        present->finding.count += 1;
         return;
     }
-    json_t *places = json_array();
-    for (size_t i = 0; i < json_array_size(observations); i++) {
-        const json_t *seen = json_array_get(observations, i);
-        const char *detail = gv_json_text(seen, "detail");
-        json_array_append_new(places, json_sprintf("%s%s%s", gv_json_text(seen, "subject"),
-                                                   detail[0] != '\0' ? " " : "", detail));
+    const struct gv_report_named_finding added = {subject,
+                                                  {.level = gv_severity_name(finding.severity),
+                                                   .kind = gv_catalogue[finding.id].kind,
+                                                   .title = finding.title,
+                                                   .evidence = finding.evidence,
+                                                   .culprit = finding.culprit,
+                                                   .remedy = finding.remedy,
+                                                   .count = 1,
+                                                   .text = whole_text(findings->memory, &finding),
+                                                   .since_ms = finding.since_ms}};
+    GV_REPORT_APPEND(findings->memory, &findings->list, &added);
+}
+
+static bool is_more_severe(const void *first, const void *second)
+{
+    return gv_severity_of(first) < gv_severity_of(second);
+}
+
+void gv_findings_insert(struct gv_report_memory *memory, struct gv_report_finding_list *list,
+                        const struct gv_report_finding *finding)
+{
+    GV_REPORT_INSERT(memory, list, finding, is_more_severe, SIZE_MAX);
+}
+
+struct gv_report_finding_list gv_findings_by_severity(const struct gv_findings *findings)
+{
+    struct gv_report_finding_list list = {};
+    GV_EACH (named, findings->list) {
+        gv_findings_insert(findings->memory, &list, &named->finding);
     }
-    const char *flag = gv_json_text(first, "flag");
+    return list;
+}
+
+struct gv_report_observation gv_observation(struct gv_report_memory *memory, enum gv_finding_id id,
+                                            const char *subject, const char *detail)
+{
+    const struct gv_wording *row = &gv_catalogue[id];
+    return (struct gv_report_observation){.level = row->impact == GV_IMPACT_NOTE      ? "note"
+                                                   : row->impact == GV_IMPACT_UNTRIED ? "untried"
+                                                                                      : "finding",
+                                          .check = row->check,
+                                          .problem = gv_report_print(memory, "%s.", row->title),
+                                          .lost = row->consequence,
+                                          .remedy = row->remedy,
+                                          .flag = row->option[0] != '\0' ? row->option : nullptr,
+                                          .subject = gv_report_string(memory, subject),
+                                          .detail = gv_report_string(memory, detail)};
+}
+
+void gv_observe(struct gv_report_memory *memory, struct gv_report_observation_list *list,
+                enum gv_finding_id id, const char *subject, const char *detail)
+{
+    const struct gv_report_observation seen = gv_observation(memory, id, subject, detail);
+    GV_REPORT_APPEND(memory, list, &seen);
+}
+
+void gv_findings_add_observed(struct gv_findings *findings, enum gv_finding_id id, const char *noun,
+                              const struct gv_report_observation_list *seen)
+{
+    struct gv_report_memory *memory = findings->memory;
+    const struct gv_wording *row = &gv_catalogue[id];
+    struct gv_report_line_list places = {};
+    GV_EACH (one, *seen) {
+        GV_REPORT_APPEND(memory, &findings->observations, one);
+        gv_report_add_line(memory, &places,
+                           gv_report_print(memory, "%s%s%s", one->subject,
+                                           one->detail[0] != '\0' ? " " : "", one->detail));
+    }
+    if (seen->count == 0) {
+        return;
+    }
+    const char *flag = seen->items[0].flag;
     const char *hint =
         strcmp(row->kind, "engine_flag") == 0 ? " `vinectl doctor` checks all flags." : "";
     struct gv_finding finding = {
         .severity = gv_catalogue_severity(id),
         .id = id,
-        .subject =
-            flag[0] != '\0' ? json_sprintf("%s (%s)", row->title, flag) : json_string(row->title),
-        .title = json_string(row->title),
-        .evidence = json_string(row->consequence),
-        .culprit = json_sprintf("%s%s %s.", noun, json_array_size(places) > 1 ? "s" : "",
-                                gv_json_join(places, SHOWN_MAX).text),
-        .remedy = json_sprintf("%s%s", gv_json_text(first, "remedy"), hint)};
+        .subject = flag != nullptr ? gv_report_print(memory, "%s (%s)", row->title, flag) : nullptr,
+        .title = row->title,
+        .evidence = row->consequence,
+        .culprit = gv_report_print(memory, "%s%s %s.", noun, places.count > 1 ? "s" : "",
+                                   gv_report_join(memory, &places, SHOWN_MAX)),
+        .remedy = gv_report_print(memory, "%s%s", seen->items[0].remedy, hint)};
     gv_findings_add(findings, finding);
-    json_decref(places);
 }

@@ -5,94 +5,91 @@
 
 #define SHOWN_MAX 8 /* nodes in a note */
 
-void gv_differences_add_text(json_t *value, json_t *text)
+void gv_differences_add_text(json_t *value, const char *text)
 {
-    if (json_string_length(text) > 0) {
-        json_object_set_new(value, json_string_value(text), json_true());
+    if (text[0] != '\0') {
+        json_object_set_new(value, text, json_true());
     }
-    json_decref(text);
 }
 
 /* ---- comparing ---- */
 
-json_t *gv_differences_group(json_t *subject)
+static json_t *value_of(const json_t *subject, const struct gv_report_agreeing_nodes *group)
 {
-    json_t *groups = json_array();
+    return group->nodes.count > 0 ? json_object_get(subject, group->nodes.items[0].text) : nullptr;
+}
+
+struct gv_report_agreeing_nodes_list gv_differences_group(struct gv_report_memory *memory,
+                                                          json_t *subject)
+{
+    struct gv_report_agreeing_nodes_list groups = {};
     const char *node;
     json_t *value;
     json_object_foreach(subject, node, value)
     {
         size_t at = 0;
-        while (at < json_array_size(groups) &&
-               !json_equal(json_object_get(json_array_get(groups, at), "value"), value)) {
+        while (at < groups.count && !json_equal(value_of(subject, &groups.items[at]), value)) {
             at++;
         }
-        if (at == json_array_size(groups)) {
-            json_array_append_new(groups, json_pack("{s:[], s:O}", "nodes", "value", value));
-        }
-        json_t *group = json_array_get(groups, at);
-        json_t *nodes = json_object_get(group, "nodes");
-        json_array_append_new(nodes, json_string(node));
-        if (json_array_size(nodes) >
-            json_array_size(json_object_get(json_array_get(groups, 0), "nodes"))) {
-            json_array_insert(groups, 0, group);
-            json_array_remove(groups, at + 1);
+        struct gv_report_agreeing_nodes group =
+            at < groups.count ? groups.items[at] : (struct gv_report_agreeing_nodes){};
+        gv_report_add_line(memory, &group.nodes, node);
+        if (at == groups.count) {
+            for (void *text = json_object_iter(value); text != nullptr;
+                 text = json_object_iter_next(value, text)) {
+                gv_report_add_line(memory, &group.values, json_object_iter_key(text));
+            }
+            GV_REPORT_APPEND(memory, &groups, &group);
+        } else if (group.nodes.count > groups.items[0].nodes.count) {
+            memmove(groups.items + 1, groups.items, at * sizeof group);
+            groups.items[0] = group;
+        } else {
+            groups.items[at] = group;
         }
     }
     return groups;
 }
 
-/* The texts of `value` that some group lacks. */
-static json_t *uncommon_texts(json_t *value, const json_t *groups)
+static bool is_common(const json_t *subject, const struct gv_report_agreeing_nodes_list *groups,
+                      const char *text)
 {
-    json_t *texts = json_array();
-    const char *text;
-    json_t *unused;
-    json_object_foreach(value, text, unused)
-    {
-        bool is_common = true;
-        for (size_t i = 0; is_common && i < json_array_size(groups); i++) {
-            is_common =
-                json_object_get(json_object_get(json_array_get(groups, i), "value"), text) != NULL;
-        }
-        if (!is_common) {
-            json_array_append_new(texts, json_string(text));
+    GV_EACH (group, *groups) {
+        if (json_object_get(value_of(subject, group), text) == nullptr) {
+            return false;
         }
     }
-    return texts;
+    return true;
 }
 
-bool gv_differences_compare(struct gv_differences *differences, const char *name, const char *kind,
-                            json_t *subject)
+bool gv_differences_compare(struct gv_report_memory *memory,
+                            struct gv_report_differences *differences, const char *name,
+                            const char *kind, json_t *subject)
 {
-    json_t *groups = gv_differences_group(subject);
-    bool differs = json_array_size(groups) > 1;
-    if (differs) {
-        json_t *shown = json_array();
-        size_t at;
-        json_t *group;
-        json_array_foreach(groups, at, group)
-        {
-            json_array_append_new(
-                shown, json_pack("{s:O, s:o}", "nodes", json_object_get(group, "nodes"), "values",
-                                 uncommon_texts(json_object_get(group, "value"), groups)));
-        }
-        json_array_append_new(differences->list, json_pack("{s:s, s:s, s:o}", "name", name, "kind",
-                                                           kind, "groups", shown));
-        differences->fault_count += strcmp(kind, "option") == 0 || strcmp(kind, "keys") == 0;
+    const struct gv_report_difference difference = {name, kind,
+                                                    gv_differences_group(memory, subject)};
+    if (difference.groups.count < 2) {
+        return false;
     }
-    json_decref(groups);
-    return differs;
+    GV_EACH (group, difference.groups) {
+        struct gv_report_line_list uncommon = {};
+        GV_EACH (value, group->values) {
+            if (!is_common(subject, &difference.groups, value->text)) {
+                GV_REPORT_APPEND(memory, &uncommon, value);
+            }
+        }
+        group->values = uncommon;
+    }
+    GV_REPORT_APPEND(memory, &differences->differences, &difference);
+    return true;
 }
 
-/* `nodes` is moved. */
-static void add_note(struct gv_differences *differences, const char *text, json_t *nodes)
+size_t gv_differences_fault_count(const struct gv_report_differences *differences)
 {
-    if (json_array_size(nodes) > 0) {
-        json_array_append_new(differences->notes,
-                              json_sprintf("%s: %s", gv_json_join(nodes, SHOWN_MAX).text, text));
+    size_t count = 0;
+    GV_EACH (difference, differences->differences) {
+        count += gv_difference_is_fault(difference);
     }
-    json_decref(nodes);
+    return count;
 }
 
 /* ---- options and keys ---- */
@@ -107,50 +104,47 @@ struct options {
 static void add_option_value(json_t *value, const char *name, const char *text)
 {
     if (gv_option_scope(name) == GV_SCOPE_PRESENCE) {
-        gv_differences_add_text(value, json_string(text[0] != '\0' ? "(given)" : ""));
+        gv_differences_add_text(value, text[0] != '\0' ? "(given)" : "");
     } else if (!gv_option_is_unordered(name)) {
-        gv_differences_add_text(value, json_string(text));
+        gv_differences_add_text(value, text);
     } else {
         const char *separator = strcmp(name, "prefill") == 0 ? "," : " "; /* "URL PORT, URL" */
         while (*text != '\0') {
             size_t len = strcspn(text, separator);
-            gv_differences_add_text(value, json_stringn(text, len));
+            if (len > 0) {
+                json_object_setn_new(value, text, len, json_true());
+            }
             text += len + strspn(text + len, ", ");
         }
     }
 }
 
-static void add_texts(json_t *value, const json_t *texts)
+static void add_texts(json_t *value, const struct gv_report_line_list *texts)
 {
-    for (size_t i = 0; i < json_array_size(texts); i++) {
-        gv_differences_add_text(value, json_incref(json_array_get(texts, i)));
+    GV_EACH (line, *texts) {
+        gv_differences_add_text(value, line->text);
     }
 }
 
 /* false: the node has keys, but no digests of them that can be compared. */
-static bool add_options(struct options *options, const char *node, const json_t *config,
-                        const char *digest_id)
+static bool add_options(struct options *options, const char *node,
+                        const struct gv_report_config *config, const char *digest_id)
 {
-    bool has_digests =
-        digest_id[0] != '\0' && strcmp(gv_json_text(config, "digest_id"), digest_id) == 0;
+    bool has_digests = digest_id[0] != '\0' && gv_text_is(config->digest_id, digest_id);
     bool has_keys = false;
-    size_t at;
-    json_t *option;
-    json_array_foreach(json_object_get(config, "options"), at, option)
-    {
-        const char *name = gv_json_text(option, "name");
+    GV_EACH (option, config->options) {
+        const char *name = option->name;
         enum gv_option_scope scope = gv_option_scope(name);
-        bool is_key = json_is_true(json_object_get(option, "secret"));
-        bool is_set = is_key ? gv_json_text(option, "value")[0] != '\0'
-                             : strcmp(gv_json_text(option, "source"), "default") != 0;
+        bool is_key = option->secret;
+        bool is_set =
+            is_key ? !gv_text_is(option->value, "") : !gv_text_is(option->source, "default");
         if (scope == GV_SCOPE_NODE) {
             continue;
         }
         add_option_value(gv_json_child(gv_json_child(options->values, name), node), name,
-                         gv_json_text(option, "value"));
+                         gv_or_empty(option->value));
         if (is_key && has_digests) {
-            add_texts(gv_json_child(gv_json_child(options->digests, name), node),
-                      json_object_get(option, "digests"));
+            add_texts(gv_json_child(gv_json_child(options->digests, name), node), &option->digests);
         }
         if (is_set) {
             json_object_set_new(options->kinds, name,
@@ -163,19 +157,21 @@ static bool add_options(struct options *options, const char *node, const json_t 
     return has_digests || !has_keys;
 }
 
-/* The digest_id that most nodes have; borrowed. "": none has one. */
-static const char *usual_digest_id(const json_t *nodes)
+static const char *digest_id_of(const struct gv_report_surveyed_node *node)
+{
+    return node->survey.config != nullptr ? gv_or_empty(node->survey.config->digest_id) : "";
+}
+
+/* The digest_id that most nodes have. "": none has one. */
+static const char *usual_digest_id(const struct gv_report_surveyed_node_list *nodes)
 {
     const char *usual = "";
     size_t most = 0;
-    for (size_t i = 0; i < json_array_size(nodes) && 2 * most <= json_array_size(nodes); i++) {
-        const char *id =
-            gv_json_text(json_object_get(json_array_get(nodes, i), "config"), "digest_id");
+    for (size_t i = 0; i < nodes->count && 2 * most <= nodes->count; i++) {
+        const char *id = digest_id_of(&nodes->items[i]);
         size_t count = 0;
-        for (size_t k = 0; id[0] != '\0' && k < json_array_size(nodes); k++) {
-            count += strcmp(gv_json_text(json_object_get(json_array_get(nodes, k), "config"),
-                                         "digest_id"),
-                            id) == 0;
+        GV_EACH (other, *nodes) {
+            count += id[0] != '\0' && strcmp(digest_id_of(other), id) == 0;
         }
         usual = count > most ? id : usual;
         most = count > most ? count : most;
@@ -183,53 +179,51 @@ static const char *usual_digest_id(const json_t *nodes)
     return usual;
 }
 
-static void read_ring(json_t *value, const json_t *answer)
+static void add_ring(struct gv_report_memory *memory, json_t *value,
+                     const struct gv_report_keys *ring)
 {
-    add_texts(value, json_object_get(answer, "keys"));
-    if (json_is_true(json_object_get(answer, "encrypted"))) {
-        gv_differences_add_text(value, json_sprintf("%s active", gv_json_text(answer, "active")));
+    add_texts(value, &ring->keys);
+    if (ring->encrypted) {
+        gv_differences_add_text(value, gv_report_print(memory, "%s active", ring->active));
     }
 }
 
-void gv_differences_init(struct gv_differences *differences, const json_t *nodes)
+struct gv_report_differences gv_differences_find(struct gv_report_memory *memory,
+                                                 const struct gv_report_surveyed_node_list *nodes)
 {
-    *differences = (struct gv_differences){.list = json_array(), .notes = json_array()};
-    struct options options = {json_object(), json_object(), json_object()};
-    json_t *rings = json_object();
-    json_t *only_counted = json_array();
+    struct gv_report_differences found = {};
+    struct options options = {gv_differences_open(memory), gv_differences_open(memory),
+                              gv_differences_open(memory)};
+    json_t *rings = gv_differences_open(memory);
+    struct gv_report_line_list only_counted = {};
     const char *digest_id = usual_digest_id(nodes);
-    const char *name;
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        const json_t *node = json_array_get(nodes, i);
-        const json_t *config = json_object_get(node, "config");
-        name = gv_json_text(node, "name");
-        if (!add_options(&options, name, config, digest_id)) {
-            json_array_append_new(only_counted, json_string(name));
+    GV_EACH (node, *nodes) {
+        const struct gv_report_survey *survey = &node->survey;
+        if (survey->config != nullptr &&
+            !add_options(&options, node->node.name, survey->config, digest_id)) {
+            gv_report_add_line(memory, &only_counted, node->node.name);
         }
-        if (json_object_get(node, "keys") != NULL) {
-            read_ring(gv_json_child(rings, name), json_object_get(node, "keys"));
+        if (survey->keys != nullptr) {
+            add_ring(memory, gv_json_child(rings, node->node.name), survey->keys);
         }
     }
+    const char *name;
     json_t *kind;
     json_object_foreach(options.kinds, name, kind)
     {
-        if (!gv_differences_compare(differences, name, json_string_value(kind),
+        if (!gv_differences_compare(memory, &found, name, json_string_value(kind),
                                     json_object_get(options.digests, name))) {
-            (void)gv_differences_compare(differences, name, json_string_value(kind),
+            (void)gv_differences_compare(memory, &found, name, json_string_value(kind),
                                          json_object_get(options.values, name));
         }
     }
-    (void)gv_differences_compare(differences, "mesh-keyring", "keys", rings);
-    add_note(differences, "API keys are only counted; digests need one mesh and one active key",
-             only_counted);
-    json_decref(rings);
-    json_decref(options.values);
-    json_decref(options.digests);
-    json_decref(options.kinds);
-}
-
-void gv_differences_deinit(struct gv_differences *differences)
-{
-    json_decref(differences->list);
-    json_decref(differences->notes);
+    (void)gv_differences_compare(memory, &found, "mesh-keyring", "keys", rings);
+    if (only_counted.count > 0) {
+        gv_report_add_line(
+            memory, &found.notes,
+            gv_report_print(
+                memory, "%s: API keys are only counted; digests need one mesh and one active key",
+                gv_report_join(memory, &only_counted, SHOWN_MAX)));
+    }
+    return found;
 }

@@ -1,282 +1,102 @@
 /* judge.c - see judge.h. */
 #include "grapevine/diagnosis/judge.h"
 
+#include "diagnosis/agreement.h"
 #include "grapevine/diagnosis/links.h"
 
-#define SHOWN_MAX 5 /* nodes or values in one observation */
+#define SHOWN_MAX 5 /* nodes in one finding */
 
 /* Nodes raise this alarm about each other, so it names the nodes whose clocks are right. */
 #define CLOCK_ALARM "the clock of a member"
 
-static bool has_finding(const struct gv_judge *judge, enum gv_finding_id id)
+static bool has_finding(const struct gv_findings *findings, enum gv_finding_id id)
 {
-    return json_object_get(judge->findings, gv_catalogue[id].title) != NULL;
+    return GV_REPORT_FIND(findings->list, subject, gv_catalogue[id].title) != nullptr;
 }
 
-/* Findings with the same `key` are one with a count, so that an outage stays readable. `title` is
- * moved. */
-static void add_counted(json_t *findings, enum gv_finding_id id, enum gv_severity severity,
-                        const char *key, json_t *title)
+/* Findings with the same `key` are one with a count, so that an outage stays readable. */
+static void add_counted(struct gv_findings *findings, enum gv_finding_id id,
+                        enum gv_severity severity, const char *key, const char *title)
 {
     const struct gv_wording *row = &gv_catalogue[id];
     struct gv_finding finding = {
         .severity = severity,
         .id = id,
-        .subject = json_sprintf("%d %s %s", (int)severity, row->kind, key),
+        .subject = gv_report_print(findings->memory, "%d %s %s", (int)severity, row->kind, key),
         .title = title,
-        .evidence = id == GV_FINDING_NOT_ALIVE ? json_string(row->consequence) : NULL,
-        .remedy = row->remedy[0] != '\0' ? json_string(row->remedy) : NULL};
+        .evidence = id == GV_FINDING_NOT_ALIVE ? row->consequence : nullptr,
+        .remedy = row->remedy[0] != '\0' ? row->remedy : nullptr};
     gv_findings_add(findings, finding);
 }
 
 /* "Worker URL is not ready: REASON" */
-static json_t *describe_state(const char *noun, const char *name, const char *state,
-                              const char *reason)
+static const char *describe_state(struct gv_report_memory *memory, const char *noun,
+                                  const char *name, const char *state, const char *reason)
 {
     const char *words = strcmp(state, "not_ready") == 0 ? "not ready"
                         : strcmp(state, "failed") == 0  ? "not used"
                                                         : state;
-    return json_sprintf("%s %s is %s%s%s", noun, name, words, reason[0] != '\0' ? ": " : "",
-                        reason);
+    return gv_report_print(memory, "%s %s is %s%s%s", noun, name, words,
+                           gv_text_is(reason, "") ? "" : ": ", gv_or_empty(reason));
 }
 
-/* ---- nodes compared ---- */
-
-/* `detail` is moved. */
-static void observe(json_t *seen, enum gv_finding_id id, const char *subject, json_t *detail)
+static void judge_state(struct gv_findings *findings,
+                        const struct gv_report_surveyed_node *surveyed)
 {
-    json_array_append_new(seen, gv_observation_new(id, subject, json_string_value(detail)));
-    json_decref(detail);
-}
-
-/* `seen` is moved. */
-static void add_seen(struct gv_judge *judge, enum gv_finding_id id, const char *noun, json_t *seen)
-{
-    gv_findings_add_observed(judge->findings, id, noun, seen);
-    json_array_extend(judge->observations, seen);
-    json_decref(seen);
-}
-
-static json_t *status_of(const json_t *node, const char *name)
-{
-    return json_object_get(json_object_get(node, "status"), name);
-}
-
-/* `by_node` has a text for some nodes, and is moved. Nodes with the same text are one subject, and
- * fewer than `group_count_min` subjects are no finding. */
-static void add_groups(struct gv_judge *judge, enum gv_finding_id id, json_t *by_node,
-                       size_t group_count_min)
-{
-    json_t *groups = gv_differences_group(by_node);
-    json_t *seen = json_array();
-    size_t count = json_array_size(groups);
-    for (size_t i = 0; count >= group_count_min && i < count; i++) {
-        const json_t *group = json_array_get(groups, i);
-        observe(seen, id, gv_json_join(json_object_get(group, "nodes"), SHOWN_MAX).text,
-                json_incref(json_object_get(group, "value")));
-    }
-    add_seen(judge, id, "Node", seen);
-    json_decref(groups);
-    json_decref(by_node);
-}
-
-/* Whom `node` takes for dead, although that very process has responded. A new string, or NULL. */
-static json_t *describe_cut(const json_t *node, const json_t *nodes)
-{
-    json_t *names = json_array();
-    size_t at;
-    json_t *member;
-    json_array_foreach(status_of(node, "members"), at, member)
-    {
-        const char *name = gv_json_text(member, "name");
-        const json_t *other =
-            gv_json_is(member, "status", "dead") ? gv_json_find(nodes, "name", name) : NULL;
-        const json_t *itself = gv_json_find(status_of(other, "members"), "name", name);
-        if (json_equal(json_object_get(itself, "boot_id"), json_object_get(member, "boot_id"))) {
-            json_array_append_new(names, json_string(name));
-        }
-    }
-    json_t *text = json_array_size(names) > 0
-                       ? json_sprintf("(cut off from %s)", gv_json_join(names, SHOWN_MAX).text)
-                       : NULL;
-    json_decref(names);
-    return text;
-}
-
-struct votes {
-    size_t count;
-    size_t off_count;
-    double offset_s;
-};
-
-static void add_vote(struct votes *votes, const json_t *member, double sign)
-{
-    const json_t *offset_ms = json_object_get(member, "clock_offset_ms");
-    if (offset_ms == NULL || gv_json_is(member, "status", "dead") ||
-        gv_json_is(member, "status", "left")) {
-        return;
-    }
-    votes->count += 1;
-    if (json_is_true(json_object_get(member, "clock_off"))) {
-        votes->off_count += 1;
-        votes->offset_s = sign * json_number_value(offset_ms) / 1000;
-    }
-}
-
-/* What a node's measurements of other clocks say about its own. */
-static struct votes own_votes(const json_t *node)
-{
-    struct votes votes = {0};
-    for (size_t i = 0; i < json_array_size(status_of(node, "members")); i++) {
-        add_vote(&votes, json_array_get(status_of(node, "members"), i), -1);
-    }
-    return votes;
-}
-
-/* A clock is wrong if it differs from most others. A node that has told too few measurements is
- * judged by the nodes whose clocks are not known to be wrong. A new string, or NULL. */
-static json_t *describe_clock(const json_t *node, const json_t *nodes)
-{
-    struct votes votes = own_votes(node);
-    if (votes.count < 2) {
-        votes = (struct votes){0};
-        for (size_t i = 0; i < json_array_size(nodes); i++) {
-            const json_t *other = json_array_get(nodes, i);
-            struct votes its = own_votes(other);
-            if (its.count < 2 || 2 * its.off_count <= its.count) {
-                add_vote(
-                    &votes,
-                    gv_json_find(status_of(other, "members"), "name", gv_json_text(node, "name")),
-                    1);
-            }
-        }
-    }
-    return 2 * votes.off_count > votes.count ? json_sprintf("by %+.0f s", votes.offset_s) : NULL;
-}
-
-static void compare_nodes(struct gv_judge *judge, const json_t *nodes)
-{
-    json_t *cuts = json_object();
-    json_t *clocks = json_array();
-    json_t *digests = json_object();
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        const json_t *node = json_array_get(nodes, i);
-        const char *name = gv_json_text(node, "name");
-        const char *digest = json_object_get(node, "digest") != NULL
-                                 ? gv_json_text(node, "digest")
-                                 : gv_json_text(status_of(node, "mesh"), "settled_digest");
-        json_t *clock = describe_clock(node, nodes);
-        json_object_set_new(cuts, name, describe_cut(node, nodes));
-        if (clock != NULL) {
-            observe(clocks, GV_FINDING_WRONG_CLOCK, name, clock);
-        }
-        if (digest[0] != '\0') {
-            json_object_set_new(digests, name, json_sprintf("(digest %s)", digest));
-        }
-    }
-    add_groups(judge, GV_FINDING_PARTITION, cuts, 1);
-    add_seen(judge, GV_FINDING_WRONG_CLOCK, "Node", clocks);
-    add_groups(judge, GV_FINDING_OTHER_STATE, digests, 2);
-}
-
-static void compare_options(struct gv_judge *judge, const json_t *nodes)
-{
-    json_t *seen = json_array();
-    json_t *rings = json_array();
-    json_t *gaps = json_array();
-    size_t at;
-    json_t *item;
-    gv_differences_init(&judge->differences, nodes);
-    json_array_foreach(judge->differences.list, at, item)
-    {
-        const json_t *groups = json_object_get(item, "groups");
-        bool is_ring = gv_json_is(item, "name", "mesh-keyring") && gv_json_is(item, "kind", "keys");
-        for (size_t i = 0; !gv_json_is(item, "kind", "workers") && i < json_array_size(groups);
-             i++) {
-            const json_t *values = json_object_get(json_array_get(groups, i), "values");
-            const json_t *names = json_object_get(json_array_get(groups, i), "nodes");
-            struct gv_json_list shown = gv_json_join(values, SHOWN_MAX);
-            observe(is_ring ? rings : seen,
-                    is_ring ? GV_FINDING_OTHER_KEY_RING : GV_FINDING_OTHER_OPTIONS,
-                    gv_json_text(item, "name"),
-                    json_sprintf("%s on %s", shown.text[0] != '\0' ? shown.text : "not that",
-                                 gv_json_join(names, SHOWN_MAX).text));
-        }
-    }
-    json_array_foreach(judge->differences.notes, at, item)
-    {
-        observe(gaps, GV_FINDING_NOT_COMPARED, "the cluster", json_incref(item));
-    }
-    add_seen(judge, GV_FINDING_OTHER_OPTIONS, "Option", seen);
-    add_seen(judge, GV_FINDING_OTHER_KEY_RING, "Option", rings);
-    add_seen(judge, GV_FINDING_NOT_COMPARED, "Gap", gaps);
-}
-
-/* ---- single nodes and workers ---- */
-
-static void judge_state(struct gv_judge *judge, const json_t *node)
-{
-    const char *name = gv_json_text(node, "name");
-    const char *state = gv_json_text(node, "state");
+    struct gv_report_memory *memory = findings->memory;
+    const struct gv_report_node *node = &surveyed->node;
+    const char *state = gv_or_empty(node->state);
     bool is_cut_off =
-        has_finding(judge, GV_FINDING_PARTITION) && status_of(node, "members") != NULL;
+        has_finding(findings, GV_FINDING_PARTITION) && surveyed->survey.status != nullptr;
     bool is_unheard = strcmp(state, "dead") == 0 || strcmp(state, "suspect") == 0;
     if (strcmp(state, "unknown") == 0 || (is_unheard && !is_cut_off)) {
         enum gv_finding_id id = is_unheard ? GV_FINDING_NOT_ALIVE : GV_FINDING_UNKNOWN_NODE;
-        observe(judge->observations, id, name, json_string(state));
-        add_counted(judge->findings, id, GV_SEVERITY_WARNING, state,
-                    describe_state("Node", name, state, gv_json_text(node, "reason")));
+        gv_observe(memory, &findings->observations, id, node->name, state);
+        add_counted(findings, id, GV_SEVERITY_WARNING, state,
+                    describe_state(memory, "Node", node->name, state, node->reason));
     } else if (strcmp(state, "not_ready") == 0) {
-        add_counted(judge->findings, GV_FINDING_NODE_NOT_READY, GV_SEVERITY_WARNING, state,
-                    describe_state("Node", name, state, gv_json_text(node, "reason")));
+        add_counted(findings, GV_FINDING_NODE_NOT_READY, GV_SEVERITY_WARNING, state,
+                    describe_state(memory, "Node", node->name, state, node->reason));
     }
 }
 
-static void judge_report(struct gv_judge *judge, const json_t *node, const json_t *first)
+static void judge_report(struct gv_findings *findings, const struct gv_report_node *node,
+                         const struct gv_report_node *first)
 {
-    const char *name = gv_json_text(node, "name");
-    size_t at;
-    json_t *alarm;
-    if (!gv_json_is(node, "no_report", "")) {
-        add_counted(judge->findings, GV_FINDING_NO_REPORT, GV_SEVERITY_NOTICE, "",
-                    json_sprintf("The figures lack the traffic of %s: %s", name,
-                                 gv_json_text(node, "no_report")));
+    struct gv_report_memory *memory = findings->memory;
+    if (!gv_text_is(node->no_report, "")) {
+        add_counted(findings, GV_FINDING_NO_REPORT, GV_SEVERITY_NOTICE, "",
+                    gv_report_print(memory, "The figures lack the traffic of %s: %s", node->name,
+                                    node->no_report));
     }
-    if (!gv_json_is(node, "version", gv_json_text(first, "version"))) {
-        add_counted(judge->findings, GV_FINDING_OTHER_VERSION, GV_SEVERITY_NOTICE, "",
-                    json_sprintf("Node %s has version %s, but %s has %s", name,
-                                 gv_json_text(node, "version"), gv_json_text(first, "name"),
-                                 gv_json_text(first, "version")));
+    if (!gv_text_is(node->version, gv_or_empty(first->version))) {
+        add_counted(findings, GV_FINDING_OTHER_VERSION, GV_SEVERITY_NOTICE, "",
+                    gv_report_print(memory, "Node %s has version %s, but %s has %s", node->name,
+                                    gv_or_empty(node->version), first->name,
+                                    gv_or_empty(first->version)));
     }
-    json_array_foreach(json_object_get(node, "alarms"), at, alarm)
-    {
-        const char *text = gv_json_text(alarm, "text");
-        if (strstr(text, CLOCK_ALARM) == NULL) {
-            add_counted(judge->findings, GV_FINDING_NODE_ALARM,
-                        gv_severity_named(gv_json_text(alarm, "level")), text,
-                        json_sprintf("Node %s: %s", name, text));
+    GV_EACH (alarm, node->alarms) {
+        if (strstr(alarm->text, CLOCK_ALARM) == nullptr) {
+            add_counted(findings, GV_FINDING_NODE_ALARM, gv_severity_named(alarm->level),
+                        alarm->text,
+                        gv_report_print(memory, "Node %s: %s", node->name, alarm->text));
         }
     }
 }
 
-void gv_judge_init(struct gv_judge *judge, json_t *findings, const json_t *nodes)
+struct gv_report_differences gv_judge_nodes(struct gv_findings *findings,
+                                            const struct gv_report_surveyed_node_list *nodes)
 {
-    *judge = (struct gv_judge){.findings = findings, .observations = json_array()};
+    struct gv_report_differences differences = gv_differences_find(findings->memory, nodes);
     /* The first fault is the verdict, and a bad link explains most of the others. */
-    gv_links_judge(findings, judge->observations, nodes);
-    compare_nodes(judge, nodes);
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        judge_state(judge, json_array_get(nodes, i));
-        judge_report(judge, json_array_get(nodes, i), json_array_get(nodes, 0));
+    gv_links_judge(findings, nodes);
+    gv_agreement_judge_views(findings, nodes);
+    GV_EACH (node, *nodes) {
+        judge_state(findings, node);
+        judge_report(findings, &node->node, &nodes->items[0].node);
     }
-    compare_options(judge, nodes);
-}
-
-void gv_judge_deinit(struct gv_judge *judge)
-{
-    gv_differences_deinit(&judge->differences);
-    json_decref(judge->observations);
-    json_decref(judge->findings);
+    gv_agreement_judge_options(findings, &differences);
+    return differences;
 }
 
 static size_t count_workers(const struct gv_report_group *group, const char *state)
@@ -305,7 +125,7 @@ static bool has_pool_up(const struct gv_report_group_list *groups, const char *m
 }
 
 /* `group` has no worker that is up. Its model may still have regular workers, or pairs. */
-static void judge_outage(json_t *findings, const struct gv_report_group_list *groups,
+static void judge_outage(struct gv_findings *findings, const struct gv_report_group_list *groups,
                          const struct gv_report_group *group, enum gv_severity severity)
 {
     const char *model = group->model;
@@ -313,41 +133,43 @@ static void judge_outage(json_t *findings, const struct gv_report_group_list *gr
     if (!has_regular &&
         !(has_pool_up(groups, model, "prefill") && has_pool_up(groups, model, "decode"))) {
         add_counted(findings, GV_FINDING_MODEL_DOWN, severity, "",
-                    json_sprintf("No %s worker of the model %s is ready", group->pool, model));
+                    gv_report_print(findings->memory, "No %s worker of the model %s is ready",
+                                    group->pool, model));
         return;
     }
     add_counted(findings, GV_FINDING_SIDE_DOWN,
                 severity == GV_SEVERITY_CRITICAL ? GV_SEVERITY_WARNING : severity, "side",
-                json_sprintf("No %s worker of the model %s is ready, so only its %s serve it",
-                             group->pool, model, has_regular ? "regular workers" : "pairs"));
+                gv_report_print(findings->memory,
+                                "No %s worker of the model %s is ready, so only its %s serve it",
+                                group->pool, model, has_regular ? "regular workers" : "pairs"));
 }
 
 /* The words do not depend on whether the node that made the overview is among those that fail. */
-static void judge_partly_ready(json_t *findings, const struct gv_report_worker *worker)
+static void judge_partly_ready(struct gv_findings *findings, const struct gv_report_worker *worker)
 {
     const struct gv_wording *row = &gv_catalogue[GV_FINDING_PARTLY_READY];
-    json_t *names = json_array();
-    json_t *places = json_array();
+    struct gv_report_memory *memory = findings->memory;
+    struct gv_report_line_list names = {};
+    struct gv_report_line_list places = {};
     GV_EACH (node, worker->not_ready_on) {
-        json_array_append_new(names, json_string(node->name));
-        json_array_append_new(places, json_sprintf("%s (%s)", node->name, node->text));
+        gv_report_add_line(memory, &names, node->name);
+        gv_report_add_line(memory, &places,
+                           gv_report_print(memory, "%s (%s)", node->name, node->text));
     }
-    struct gv_json_list nodes = gv_json_join(names, SHOWN_MAX);
+    const char *nodes = gv_report_join(memory, &names, SHOWN_MAX);
     struct gv_finding finding = {
         .severity = GV_SEVERITY_WARNING,
         .id = GV_FINDING_PARTLY_READY,
-        .subject = json_sprintf("Workers are not ready on %s", nodes.text),
-        .title = json_sprintf("Worker %s is not ready on %s", worker->url, nodes.text),
-        .evidence = json_string(row->consequence),
-        .culprit = json_sprintf("Node%s %s.", json_array_size(places) > 1 ? "s" : "",
-                                gv_json_join(places, SHOWN_MAX).text),
-        .remedy = json_string(row->remedy)};
+        .subject = gv_report_print(memory, "Workers are not ready on %s", nodes),
+        .title = gv_report_print(memory, "Worker %s is not ready on %s", worker->url, nodes),
+        .evidence = row->consequence,
+        .culprit = gv_report_print(memory, "Node%s %s.", places.count > 1 ? "s" : "",
+                                   gv_report_join(memory, &places, SHOWN_MAX)),
+        .remedy = row->remedy};
     gv_findings_add(findings, finding);
-    json_decref(places);
-    json_decref(names);
 }
 
-static void judge_group(json_t *findings, const struct gv_report_group_list *groups,
+static void judge_group(struct gv_findings *findings, const struct gv_report_group_list *groups,
                         const struct gv_report_group *group)
 {
     enum gv_severity severity = GV_SEVERITY_NOTICE; /* an operator wants workers to drain */
@@ -362,7 +184,8 @@ static void judge_group(json_t *findings, const struct gv_report_group_list *gro
         } else {
             add_counted(findings, is_failing ? GV_FINDING_WORKER_FAILING : GV_FINDING_NOT_READY,
                         GV_SEVERITY_WARNING, "",
-                        describe_state("Worker", worker->url, worker->state, worker->reason));
+                        describe_state(findings->memory, "Worker", worker->url, worker->state,
+                                       worker->reason));
         }
     }
     if (!is_up(group) && group->model[0] != '\0') {
@@ -370,14 +193,14 @@ static void judge_group(json_t *findings, const struct gv_report_group_list *gro
     }
 }
 
-void gv_judge_workers(json_t *findings, const struct gv_report_group_list *groups)
+void gv_judge_workers(struct gv_findings *findings, const struct gv_report_group_list *groups)
 {
     GV_EACH (group, *groups) {
         judge_group(findings, groups, group);
     }
     if (groups->count == 0) {
         add_counted(findings, GV_FINDING_NO_WORKERS, GV_SEVERITY_CRITICAL, "",
-                    json_string(gv_catalogue[GV_FINDING_NO_WORKERS].title));
+                    gv_catalogue[GV_FINDING_NO_WORKERS].title);
     }
 }
 
@@ -389,14 +212,9 @@ static bool is_of(const struct gv_report_finding *finding, enum gv_finding_id id
 }
 
 static const struct gv_report_finding *find_kind(const struct gv_report_finding_list *list,
-                                                 const char *kind)
+                                                 enum gv_finding_id id)
 {
-    GV_EACH (finding, *list) {
-        if (strcmp(finding->kind, kind) == 0) {
-            return finding;
-        }
-    }
-    return nullptr;
+    return GV_REPORT_FIND(*list, kind, gv_catalogue[id].kind);
 }
 
 static const struct gv_report_finding *find_fault(const struct gv_report_finding_list *list)
@@ -412,39 +230,24 @@ static const struct gv_report_finding *find_fault(const struct gv_report_finding
     return nullptr;
 }
 
-/* This judge has compared the nodes itself, and may have reached some that `alarm` calls dead. */
-static bool knows_better(const struct gv_judge *judge, const struct gv_report_finding_list *own,
+/* The caller has compared the nodes itself, and may have reached some that `alarm` calls dead. */
+static bool knows_better(const struct gv_findings *findings,
+                         const struct gv_report_finding_list *own,
                          const struct gv_report_finding *alarm)
 {
-    return find_kind(own, alarm->kind) != nullptr || is_of(alarm, GV_FINDING_NOT_COMPARED) ||
-           (is_of(alarm, GV_FINDING_NOT_ALIVE) && has_finding(judge, GV_FINDING_PARTITION));
+    return GV_REPORT_FIND(*own, kind, alarm->kind) != nullptr ||
+           is_of(alarm, GV_FINDING_NOT_COMPARED) ||
+           (is_of(alarm, GV_FINDING_NOT_ALIVE) && has_finding(findings, GV_FINDING_PARTITION));
 }
 
-static bool is_more_severe(const void *first, const void *second)
-{
-    return gv_severity_of(first) < gv_severity_of(second);
-}
-
-static struct gv_report_finding_list list_own(struct gv_report_memory *memory,
-                                              const struct gv_judge *judge)
-{
-    struct gv_report_named_finding_list found = gv_findings_report(memory, judge->findings);
-    struct gv_report_finding_list list = {};
-    GV_EACH (named, found) {
-        GV_REPORT_INSERT(memory, &list, &named->finding, is_more_severe, SIZE_MAX);
-    }
-    return list;
-}
-
-struct gv_report_finding_list gv_judge_list(struct gv_report_memory *memory,
-                                            const struct gv_judge *judge,
+struct gv_report_finding_list gv_judge_list(const struct gv_findings *findings,
                                             const struct gv_report_overview *overview)
 {
-    struct gv_report_finding_list own = list_own(memory, judge);
-    struct gv_report_finding_list list = list_own(memory, judge);
+    struct gv_report_finding_list own = gv_findings_by_severity(findings);
+    struct gv_report_finding_list list = gv_findings_by_severity(findings);
     GV_EACH (alarm, overview->alarms) {
-        if (!knows_better(judge, &own, alarm)) {
-            GV_REPORT_INSERT(memory, &list, alarm, is_more_severe, SIZE_MAX);
+        if (!knows_better(findings, &own, alarm)) {
+            gv_findings_insert(findings->memory, &list, alarm);
         }
     }
     return list;
@@ -466,17 +269,17 @@ static const char *summarize(struct gv_report_memory *memory,
                            draining > 0 ? gv_report_print(memory, ", %zu draining", draining) : "");
 }
 
-void gv_judge_conclude(struct gv_report_memory *memory, const struct gv_judge *judge,
-                       bool has_failures, struct gv_report_overview *overview)
+void gv_judge_conclude(const struct gv_findings *findings, bool has_failures,
+                       struct gv_report_overview *overview)
 {
-    struct gv_report_finding_list alarms = list_own(memory, judge);
+    struct gv_report_finding_list alarms = gv_findings_by_severity(findings);
     size_t ready_nodes = 0;
     GV_EACH (node, overview->nodes) {
         ready_nodes += strcmp(node->state, "ready") == 0;
     }
     overview->alarms = alarms;
-    overview->summary = summarize(memory, overview, ready_nodes);
-    overview->saturated = find_kind(&alarms, gv_catalogue[GV_FINDING_SATURATION].kind) != nullptr;
+    overview->summary = summarize(findings->memory, overview, ready_nodes);
+    overview->saturated = find_kind(&alarms, GV_FINDING_SATURATION) != nullptr;
     bool has_warning = alarms.count > 0 && gv_severity_of(alarms.items) != GV_SEVERITY_NOTICE;
     const char *fault = ready_nodes == 0                                 ? "down"
                         : has_failures || find_fault(&alarms) != nullptr ? "degraded"
@@ -489,8 +292,7 @@ void gv_judge_conclude(struct gv_report_memory *memory, const struct gv_judge *j
 /* The node that was asked does not use an engine that serves only its own host. */
 static bool serve_their_own_hosts(const struct gv_report_overview *overview)
 {
-    bool are_ready =
-        find_kind(&overview->alarms, gv_catalogue[GV_FINDING_LOOPBACK_ONLY].kind) != nullptr;
+    bool are_ready = find_kind(&overview->alarms, GV_FINDING_LOOPBACK_ONLY) != nullptr;
     GV_EACH (group, overview->groups) {
         are_ready = are_ready && count_workers(group, "ready") == group->workers.count;
     }
@@ -513,14 +315,15 @@ static const char *complain_of_workers(struct gv_report_memory *memory,
                            ready_count, worker_count);
 }
 
-const char *gv_judge_complaint(struct gv_report_memory *memory, const struct gv_judge *judge,
-                               const struct gv_report_overview *overview, size_t ready_count,
-                               size_t failing_count, size_t worker_count)
+const char *gv_judge_complaint(const struct gv_findings *findings,
+                               const struct gv_report_overview *overview,
+                               struct gv_worker_counts workers)
 {
-    struct gv_report_finding_list own = list_own(memory, judge);
-    const struct gv_report_finding *causes[] = {
-        find_fault(&own), find_kind(&own, gv_catalogue[GV_FINDING_NO_REPORT].kind),
-        find_kind(&overview->alarms, gv_catalogue[GV_FINDING_FROZEN].kind)};
+    struct gv_report_finding_list own = gv_findings_by_severity(findings);
+    struct gv_report_memory *memory = findings->memory;
+    const struct gv_report_finding *causes[] = {find_fault(&own),
+                                                find_kind(&own, GV_FINDING_NO_REPORT),
+                                                find_kind(&overview->alarms, GV_FINDING_FROZEN)};
     for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
         if (causes[i] != nullptr) { /* without the culprit's full stop, since the line may go on */
             const char *who = gv_or_empty(causes[i]->culprit);
@@ -529,9 +332,9 @@ const char *gv_judge_complaint(struct gv_report_memory *memory, const struct gv_
                                   : causes[i]->title;
         }
     }
-    if ((ready_count + failing_count < worker_count || worker_count == 0) &&
+    if ((workers.ready + workers.failing < workers.total || workers.total == 0) &&
         !serve_their_own_hosts(overview)) {
-        return complain_of_workers(memory, overview, ready_count, worker_count);
+        return complain_of_workers(memory, overview, workers.ready, workers.total);
     }
     /* Failed requests come last, because any of the above may be their cause. */
     return overview->failing && overview->alarms.count > 0 ? overview->alarms.items[0].title : "";

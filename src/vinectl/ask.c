@@ -107,7 +107,7 @@ static json_t *read_from(const struct fetch *fetch, const char *node, bool needs
 {
     enum outcome ignored;
     json_t *json = request_read(fetch, error, &ignored);
-    const char *name = text_of(json, "node");
+    const char *name = DECODE(responder, json).node;
     if (json == NULL || strcmp(name, node) == 0 || (name[0] == '\0' && !needs_name)) {
         return json;
     }
@@ -201,7 +201,7 @@ static void repeat_with_key(const struct context *context, struct batch *batch)
         json_t *json = fetch->is_anonymous && fetch->err == GV_OK && fetch->status == 401
                            ? json_loadb((const char *)reply.data, reply.len, 0, NULL)
                            : NULL;
-        if (strstr(text_of(json_object_get(json, "error"), "message"), "no accepted key") != NULL) {
+        if (strstr(DECODE(error, json).error.message, "no accepted key") != NULL) {
             fetch_deinit(fetch);
             *fetch =
                 (struct fetch){.url = fetch->url, .path = fetch->path, .tls_name = fetch->tls_name};
@@ -217,7 +217,7 @@ static json_t *read_name(const struct fetch *fetch, const struct answer *member,
                          char error[ERROR_BYTES])
 {
     json_t *json = read_from(fetch, member->node, true, error);
-    if (json == NULL || members_sender_boot_id(json) == member->boot_id) {
+    if (json == NULL || members_sender(&DECODE(nodes, json)).boot_id == member->boot_id) {
         return json;
     }
     snprintf(error, ERROR_BYTES,
@@ -308,9 +308,9 @@ bool ask_all(const struct context *context, const char *path, struct gv_slice bo
 
 /* ---- verdicts ---- */
 
-const json_t *answers_own(const struct answers *answers)
+json_t *answers_own(const struct answers *answers)
 {
-    const json_t *own = NULL;
+    json_t *own = NULL;
     for (size_t i = 0; i < answers->count; i++) {
         const struct answer *answer = &answers->items[i];
         own = answer->json != NULL && (own == NULL || answer->is_own) ? answer->json : own;
@@ -329,9 +329,25 @@ json_t *answers_json(const struct answers *answers)
     return list;
 }
 
-const json_t *answer_member(const struct answer *answer, const char *name)
+struct gv_report_nodes_list answers_members(const struct answers *answers)
 {
-    return item_with(answer->json, "nodes", "name", name);
+    struct gv_report_nodes_list lists = {};
+    GV_EACH (answer, *answers) {
+        if (answer->json != nullptr) {
+            GV_REPORT_APPEND(scratch, &lists, &DECODE(nodes, answer->json));
+        }
+    }
+    return lists;
+}
+
+const struct answer *answers_find(const struct answers *answers, const char *name)
+{
+    GV_EACH (answer, *answers) {
+        if (strcmp(answer->node, name) == 0) {
+            return answer;
+        }
+    }
+    return nullptr;
 }
 
 enum outcome answers_outcome(const struct answers *answers, bool is_good)
@@ -344,12 +360,12 @@ const char *verdict_word(const struct answers *answers)
     return answers->silent > 0 ? "PARTIAL" : "healthy";
 }
 
-static json_t *unreached_names(const struct answers *answers)
+static struct gv_report_line_list list_unreached(const struct answers *answers)
 {
-    json_t *names = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        if (is_silent(&answers->items[i])) {
-            json_array_append_new(names, json_string(answers->items[i].node));
+    struct gv_report_line_list names = {};
+    GV_EACH (answer, *answers) {
+        if (is_silent(answer)) {
+            gv_report_add_line(scratch, &names, answer->node);
         }
     }
     return names;
@@ -362,14 +378,14 @@ void print_verdict_line(const struct answers *answers, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(verdict, sizeof verdict, format, args);
     va_end(args);
-    json_t *names = unreached_names(answers);
-    struct gv_json_list list = gv_json_join(names, NAMES_SHOWN_MAX);
-    print_line(stdout, "%s%s%s", verdict, list.text[0] != '\0' ? "; not reached: " : "", list.text);
-    json_decref(names);
+    struct gv_report_line_list names = list_unreached(answers);
+    print_line(stdout, "%s%s%s", verdict, names.count > 0 ? "; not reached: " : "",
+               gv_report_join(scratch, &names, NAMES_SHOWN_MAX));
 }
 
 void print_verdict_json(const struct answers *answers, json_t *json)
 {
-    json_object_set_new(json, "unreached", unreached_names(answers));
+    const struct gv_report_unreached unreached = {list_unreached(answers)};
+    json_object_update_new(json, GV_REPORT_ENCODE(scratch, unreached, &unreached));
     print_json(json);
 }

@@ -47,13 +47,16 @@ bool ask_all(const struct context *context, const char *path, struct gv_slice bo
 void ask_complain_of_all(const struct answers *answers);
 
 /** The answer of the node that listed the members, else any; borrowed. NULL: there is none. */
-const json_t *answers_own(const struct answers *answers);
+json_t *answers_own(const struct answers *answers);
 
 /** A new array of the answers that came. */
 json_t *answers_json(const struct answers *answers);
 
-/** What a node's list of members says about this one; borrowed. NULL: it is not listed. */
-const json_t *answer_member(const struct answer *answer, const char *name);
+/** The answers that came to GET /grapevine/v1/nodes. */
+struct gv_report_nodes_list answers_members(const struct answers *answers);
+
+/** The member of this name; NULL: there is none. */
+const struct answer *answers_find(const struct answers *answers, const char *name);
 
 /** The exit code of a command that found everything in order on the nodes that answered, or not. */
 enum outcome answers_outcome(const struct answers *answers, bool is_good);

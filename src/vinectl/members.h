@@ -47,8 +47,8 @@ bool members_list(const struct context *context, struct answers *answers, enum o
  */
 enum outcome members_name_absent(const struct context *context, json_t *result);
 
-/** The boot id of the node that has sent this list of members. */
-uint64_t members_sender_boot_id(const json_t *list);
+/** The node that has sent this list of members; empty if it does not list itself. */
+struct gv_report_member members_sender(const struct gv_report_nodes *list);
 
 bool member_has_status(const struct answer *member, const char *status);
 

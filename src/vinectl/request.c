@@ -109,8 +109,8 @@ json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum ou
         return NULL;
     }
     json_t *json = bytes.len == 0 ? NULL : json_loadb((const char *)bytes.data, bytes.len, 0, NULL);
-    const char *message = text_of(json_object_get(json, "error"), "message");
-    message = message[0] != '\0' ? message : text_of(json, "error"); /* as /workers has it */
+    const char *message = DECODE(error, json).error.message;
+    message = message[0] != '\0' ? message : DECODE(plain_error, json).error;
     if (fetch->status == 403) { /* also from a node without keys, so its reason is needed */
         snprintf(error, ERROR_BYTES, "%s: %.200s (403); give an admin's key with --api-key-file",
                  fetch->url, message[0] != '\0' ? message : "forbidden");
@@ -118,7 +118,7 @@ json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum ou
         *outcome = OUTCOME_REFUSED;
         return NULL;
     }
-    bool is_report = fetch->status == 409 && json_object_get(json, "reasons") != NULL; /* reload */
+    bool is_report = fetch->status == 409 && gv_text_is(DECODE(reload, json).status, "refused");
     if ((fetch->status != 200 && fetch->status != 202 && !is_report) || json == NULL) {
         snprintf(error, ERROR_BYTES, "%s%.*s: responded with %u %.320s%s", fetch->url,
                  (int)strcspn(fetch->path, "?"), fetch->path, (unsigned)fetch->status,

@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 
 from .admin import cluster, configuration, doctor, monitoring, reports, requests, sessions, training, workers
-from .admin.notation import JSON, Json, Operation, Refusal, anything, record, ref, text
+from .admin.notation import JSON, Json, Operation, Refusal, ref, text
 from .admin.page import render
 from .page import SourceError, Tree
 
@@ -34,17 +34,9 @@ GROUPS = {
 SCHEMAS = {
     **workers.SCHEMAS,
     **requests.SCHEMAS,
-    **cluster.SCHEMAS,
-    **doctor.SCHEMAS,
     **reports.SCHEMAS,
     **sessions.SCHEMAS,
     **training.SCHEMAS,
-    "Error": record(
-        "An error in the form of OpenAI's API. The header `X-SMG-Error-Code` repeats the code.",
-        error=record(message=text(), type=text(), code=text(), param=anything(type="null")),
-        type=text("Always `error`, as clients of Anthropic's API expect."),
-    ),
-    "PlainError": record("An error in the form that SMG has at `/workers`.", error=text("The message."), code=text()),
 }
 
 INTRODUCTION = """\

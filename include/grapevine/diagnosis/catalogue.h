@@ -2,8 +2,7 @@
  * catalogue.h - what can be wrong, and the two forms in which it is reported.
  *
  * An observation is one problem of one subject, such as an engine; the doctor lists these. A
- * finding sums up like observations for the dashboard, `status`, `top` and the events. `findings`
- * is always a JSON object with a finding for each of their subjects. Pure.
+ * finding sums up like observations for the dashboard, `status`, `top` and the events. Pure.
  */
 #ifndef GV_DIAGNOSIS_CATALOGUE_H
 #define GV_DIAGNOSIS_CATALOGUE_H
@@ -47,16 +46,23 @@ enum gv_severity {
     GV_SEVERITY_COUNT
 };
 
-/* The texts are JSON strings, which are moved. Without a subject or a title, nothing is added. */
+/* The texts are borrowed, so they must be static or lie in the memory of the findings. */
 struct gv_finding {
     enum gv_severity severity;
     enum gv_finding_id id;
-    json_t *subject;  /* names the trouble without figures, so it stays the same while that lasts */
-    json_t *title;    /* what clients get, or what is wrong; without a full stop */
-    json_t *evidence; /* whole sentences, or NULL; as the next two */
-    json_t *culprit;
-    json_t *remedy;
+    const char *subject;  /* names the trouble without figures, so that it lasts; NULL: the title */
+    const char *title;    /* what clients get, or what is wrong; without a full stop */
+    const char *evidence; /* whole sentences, or NULL; as the next two */
+    const char *culprit;
+    const char *remedy;
     struct gv_maybe_count since_ms;
+};
+
+/* What has been found so far, in that order. Only `memory` needs to be set at first. */
+struct gv_findings {
+    struct gv_report_memory *memory;
+    struct gv_report_named_finding_list list;
+    struct gv_report_observation_list observations; /* behind the findings, for the doctor */
 };
 
 const char *gv_severity_name(enum gv_severity severity);
@@ -69,20 +75,28 @@ static inline enum gv_severity gv_severity_of(const struct gv_report_finding *fi
     return gv_severity_named(finding->level);
 }
 
-/** Add a finding. One whose subject is there already raises the "count" of that. */
-void gv_findings_add(json_t *findings, struct gv_finding finding);
+/** Add a finding. One whose subject is there already raises the count of that. */
+void gv_findings_add(struct gv_findings *findings, struct gv_finding finding);
 
-/** The findings with their subjects, in the order in which they were added. */
-struct gv_report_named_finding_list gv_findings_report(struct gv_report_memory *memory,
-                                                       json_t *findings);
+/** The findings without their subjects, the most severe first. */
+struct gv_report_finding_list gv_findings_by_severity(const struct gv_findings *findings);
 
-/** The problem `id` of `subject`, at which `detail` was seen. A new reference, or NULL. */
-json_t *gv_observation_new(enum gv_finding_id id, const char *subject, const char *detail);
+/** Add `finding` to such a list, behind those that are as severe. */
+void gv_findings_insert(struct gv_report_memory *memory, struct gv_report_finding_list *list,
+                        const struct gv_report_finding *finding);
 
-/** Add a finding that names the subjects of the array `observations`, unless that is empty. They
- * share one remedy. `noun` says what a subject is, such as "Worker". */
-void gv_findings_add_observed(json_t *findings, enum gv_finding_id id, const char *noun,
-                              const json_t *observations);
+/** The problem `id` of `subject`, at which `detail` was seen. Both are copied. */
+struct gv_report_observation gv_observation(struct gv_report_memory *memory, enum gv_finding_id id,
+                                            const char *subject, const char *detail);
+
+/** Append that to `list`. */
+void gv_observe(struct gv_report_memory *memory, struct gv_report_observation_list *list,
+                enum gv_finding_id id, const char *subject, const char *detail);
+
+/** Add the observations `seen`, and a finding that names their subjects, unless there are none.
+ * They share one remedy. `noun` says what a subject is, such as "Worker". */
+void gv_findings_add_observed(struct gv_findings *findings, enum gv_finding_id id, const char *noun,
+                              const struct gv_report_observation_list *seen);
 
 /** The severity that the catalogue gives. */
 enum gv_severity gv_catalogue_severity(enum gv_finding_id id);

@@ -1,21 +1,17 @@
 /* link_state.c - see link_state.h. */
 #include "admin/api/link_state.h"
 
-#include "admin/dashboard/dashboard.h"
 #include "grapevine/net/loop.h"
 
-#include <stdio.h>
-#include <string.h>
-
-static json_t *address_json(const struct gv_addr *addr)
+const char *gv_link_state_address(struct gv_report_memory *memory, const struct gv_addr *addr)
 {
     char text[GV_ADDR_TEXT_BYTES];
-    return json_string(gv_addr_format(addr, text));
+    return gv_report_string(memory, gv_addr_format(addr, text));
 }
 
-static json_t *age_json(const struct gv_link_failure *failure)
+static uint64_t age_ms(const struct gv_link_failure *failure)
 {
-    return json_integer((json_int_t)(gv_clock_us() / 1000 - failure->at_ms));
+    return gv_clock_us() / 1000 - failure->at_ms;
 }
 
 static bool is_about(const struct gv_link_failure *failure, const struct gv_member *member)
@@ -54,20 +50,9 @@ const struct gv_link_failure *gv_link_state_join_failure(const struct gv_mesh_vi
     return find_last_failure(view, NULL);
 }
 
-json_t *gv_link_state_join_error(const struct gv_mesh_view *view)
-{
-    const struct gv_link_failure *failure = find_last_failure(view, NULL);
-    char addr[GV_ADDR_TEXT_BYTES];
-    char text[sizeof addr + sizeof failure->text + 2];
-    if (failure == NULL) {
-        return NULL;
-    }
-    (void)snprintf(text, sizeof text, "%s: %s", gv_addr_format(&failure->addr, addr),
-                   failure->text);
-    return gv_dashboard_text(text);
-}
-
-json_t *gv_link_state_json(const struct gv_mesh_view *view, const struct gv_member *member)
+const struct gv_report_link *gv_link_state_describe(struct gv_report_memory *memory,
+                                                    const struct gv_mesh_view *view,
+                                                    const struct gv_member *member)
 {
     static const char *const names[] = {
         [GV_LINK_UNKNOWN] = "unknown", [GV_LINK_OK] = "ok", [GV_LINK_FAILING] = "failing"};
@@ -78,33 +63,40 @@ json_t *gv_link_state_json(const struct gv_mesh_view *view, const struct gv_memb
     if (strcmp(member->name, view->node) == 0 || (!is_checked && failure == NULL)) {
         return NULL;
     }
-    json_t *json =
-        json_pack("{s:s, s:s, s:s}", "tcp", names[results[GV_LINK_TCP]], "udp",
-                  names[results[GV_LINK_UDP]], "large_messages", names[results[GV_LINK_LARGE]]);
+    struct gv_report_link link = {.tcp = names[results[GV_LINK_TCP]],
+                                  .udp = names[results[GV_LINK_UDP]],
+                                  .large_messages = names[results[GV_LINK_LARGE]]};
     for (uint32_t i = 0; i < view->session_count; i++) {
         if (strcmp(view->sessions[i].peer, member->name) == 0) {
-            json_object_set_new(json, "observed_address", address_json(&view->sessions[i].addr));
+            link.observed_address = gv_link_state_address(memory, &view->sessions[i].addr);
         }
     }
     if (failure != NULL) {
-        json_object_set_new(json, "last_error", gv_dashboard_text(failure->text));
-        json_object_set_new(json, "last_error_age_ms", age_json(failure));
+        link.last_error = gv_report_text(memory, failure->text);
+        link.last_error_age_ms = gv_known_count(age_ms(failure));
     }
-    return json;
+    return GV_REPORT_COPY(memory, &link);
 }
 
-json_t *gv_link_state_refused(const struct gv_mesh_view *view)
+void gv_link_state_add_failures(struct gv_report_memory *memory, const struct gv_mesh_view *view,
+                                struct gv_report_mesh *mesh)
 {
-    json_t *list = json_array();
     for (uint32_t i = 0; i < view->failure_count; i++) {
         const struct gv_link_failure *failure = &view->failures[i];
         if (failure->advice != NULL && failure->peer[0] != '\0') {
-            json_array_append_new(list, json_pack("{s:o, s:o, s:o, s:s, s:o}", "node",
-                                                  gv_dashboard_text(failure->peer), "address",
-                                                  address_json(&failure->addr), "reason",
-                                                  gv_dashboard_text(failure->text), "advice",
-                                                  failure->advice, "age_ms", age_json(failure)));
+            const struct gv_report_refused_node refused = {
+                .node = gv_report_text(memory, failure->peer),
+                .address = gv_link_state_address(memory, &failure->addr),
+                .reason = gv_report_text(memory, failure->text),
+                .advice = failure->advice,
+                .age_ms = age_ms(failure)};
+            GV_REPORT_APPEND(memory, &mesh->refused, &refused);
         }
     }
-    return list;
+    const struct gv_link_failure *last = gv_link_state_join_failure(view);
+    if (last != nullptr) {
+        mesh->join_error =
+            gv_report_print(memory, "%s: %s", gv_link_state_address(memory, &last->addr),
+                            gv_report_text(memory, last->text));
+    }
 }

@@ -1,21 +1,22 @@
-/* link_state.h - the health of the mesh's links as JSON, which diagnosis/links.h judges. */
+/* link_state.h - reports the health of the mesh's links, which diagnosis/links.h judges. */
 #ifndef GV_ADMIN_LINK_STATE_H
 #define GV_ADMIN_LINK_STATE_H
 
 #include "grapevine/mesh/view.h"
+#include "grapevine/report/report.h"
 
-#include <jansson.h>
+const char *gv_link_state_address(struct gv_report_memory *memory, const struct gv_addr *addr);
 
-/** The record of the link to `member`, as a new reference. NULL: nothing is known of it. */
-json_t *gv_link_state_json(const struct gv_mesh_view *view, const struct gv_member *member);
+/** The link to `member`. NULL: nothing is known of it. */
+const struct gv_report_link *gv_link_state_describe(struct gv_report_memory *memory,
+                                                    const struct gv_mesh_view *view,
+                                                    const struct gv_member *member);
 
-/** A new array of the nodes that were refused lately. */
-json_t *gv_link_state_refused(const struct gv_mesh_view *view);
+/** Set the nodes that were refused lately, and why joining has failed. */
+void gv_link_state_add_failures(struct gv_report_memory *memory, const struct gv_mesh_view *view,
+                                struct gv_report_mesh *mesh);
 
 /** The newest failure with a peer that is no member, such as a seed, or NULL. Borrowed. */
 const struct gv_link_failure *gv_link_state_join_failure(const struct gv_mesh_view *view);
-
-/** The same as a new string with the peer's address, or NULL. */
-json_t *gv_link_state_join_error(const struct gv_mesh_view *view);
 
 #endif

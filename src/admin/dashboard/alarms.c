@@ -3,15 +3,14 @@
 
 #include "admin/verdict/findings.h"
 
-void gv_symptoms_init(struct gv_symptoms *symptoms)
+void gv_symptoms_init(struct gv_symptoms *symptoms, struct gv_report_memory *memory)
 {
     *symptoms = (struct gv_symptoms){
-        .causes = json_object(), .waits = json_object(), .findings = json_object()};
+        .causes = json_object(), .waits = json_object(), .findings = {.memory = memory}};
 }
 
 void gv_symptoms_deinit(struct gv_symptoms *symptoms)
 {
-    json_decref(symptoms->findings);
     json_decref(symptoms->waits);
     json_decref(symptoms->causes);
 }
@@ -20,29 +19,26 @@ void gv_symptoms_add(struct gv_symptoms *symptoms, const struct gv_report_part *
 {
     gv_findings_add_failures(symptoms->causes, report->causes, report->node);
     gv_tally_add(symptoms->waits, report->waits);
-    gv_findings_merge(symptoms->findings, &report->findings);
+    gv_findings_merge(&symptoms->findings, &report->findings);
     symptoms->request_count += gv_figures_decode(report->counts).of[GV_FIGURE_REQUESTS];
 }
 
 void gv_alarms_summarize(struct gv_report_memory *memory, struct gv_report_overview *overview,
-                         const json_t *nodes, const struct gv_figures *per_second,
-                         const struct gv_symptoms *symptoms)
+                         const struct gv_report_surveyed_node_list *nodes,
+                         const struct gv_figures *per_second, const struct gv_symptoms *symptoms)
 {
     const double *of = per_second->of;
     double failed_share =
         of[GV_FIGURE_REQUESTS] > 0 ? of[GV_FIGURE_FAILED] / of[GV_FIGURE_REQUESTS] : 0;
-    json_t *findings = json_object();
-    struct gv_judge judge;
+    struct gv_findings findings = {.memory = memory};
     overview->failing =
-        gv_findings_of_failures(findings, symptoms->causes, symptoms->request_count, failed_share);
-    gv_judge_workers(findings, &overview->groups);
-    gv_judge_init(&judge, findings, nodes);
-    gv_findings_of_waits(judge.findings, overview, symptoms->waits);
-    gv_findings_of_targets(judge.findings, &overview->attainment);
+        gv_findings_of_failures(&findings, symptoms->causes, symptoms->request_count, failed_share);
+    gv_judge_workers(&findings, &overview->groups);
+    (void)gv_judge_nodes(&findings, nodes);
+    gv_findings_of_waits(&findings, overview, symptoms->waits);
+    gv_findings_of_targets(&findings, &overview->attainment);
     /* What an engine lacks comes before the misses that follow from it. */
-    struct gv_report_named_finding_list reported = gv_findings_report(memory, symptoms->findings);
-    gv_findings_merge(judge.findings, &reported);
-    gv_findings_of_prefill(judge.findings, &overview->prefill);
-    gv_judge_conclude(memory, &judge, failed_share >= GV_FINDINGS_FAILED_SHARE, overview);
-    gv_judge_deinit(&judge);
+    gv_findings_merge(&findings, &symptoms->findings.list);
+    gv_findings_of_prefill(&findings, &overview->prefill);
+    gv_judge_conclude(&findings, failed_share >= GV_FINDINGS_FAILED_SHARE, overview);
 }

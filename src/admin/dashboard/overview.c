@@ -39,8 +39,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
         gv_report_memory_deinit(memory);
         return GV_ENOMEM;
     }
-    gv_symptoms_init(&overview->symptoms);
-    overview->judged_nodes = gv_report_keep(memory, json_array());
+    gv_symptoms_init(&overview->symptoms, memory);
     overview->failed_rates = gv_report_keep(memory, json_object());
     return GV_OK;
 }
@@ -172,13 +171,11 @@ void gv_overview_add(struct gv_overview *overview, const struct gv_member *membe
         node.no_report = gv_report_text(memory, why_none);
     }
     GV_REPORT_APPEND(memory, &overview->nodes, &node);
-    json_t *judged = GV_REPORT_ENCODE(memory, node, &node);
-    if (report != nullptr) { /* The judge compares these, which are too long for viewers. */
-        json_object_set(judged, "status", report->status);
-        json_object_set(judged, "config", report->config);
-        json_object_set(judged, "keys", report->keys);
+    struct gv_report_surveyed_node surveyed = {.node = node};
+    if (report != nullptr) {
+        surveyed.survey = report->survey;
     }
-    json_array_append_new(overview->judged_nodes, judged);
+    GV_REPORT_APPEND(memory, &overview->surveyed_nodes, &surveyed);
 }
 
 /* ---- workers ---- */
@@ -398,7 +395,7 @@ struct gv_report_overview gv_overview_describe(struct gv_overview *overview,
     gv_findings_describe_waits(overview->symptoms.waits, nullptr, &result.traffic);
     gv_recorder_describe(memory, parts->recorder, &result);
     gv_spending_describe(memory, &sum.tenants, shared, &result);
-    gv_alarms_summarize(memory, &result, overview->judged_nodes, &overview->per_second,
+    gv_alarms_summarize(memory, &result, &overview->surveyed_nodes, &overview->per_second,
                         &overview->symptoms);
     gv_token_times_describe_majority(memory, &overview->token_times, &result);
     return result;

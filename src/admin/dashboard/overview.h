@@ -24,7 +24,7 @@ struct gv_overview {
     struct gv_report_part_list reports;
     struct gv_report_node_list nodes;
     struct gv_report_request_list decisions, failures;
-    json_t *judged_nodes; /* see diagnosis/judge.h */
+    struct gv_report_surveyed_node_list surveyed_nodes;
     json_t *failed_rates; /* by model, the requests per second that failed for clients */
     struct gv_figures per_second;
     struct gv_token_times token_times; /* per second */

@@ -96,14 +96,12 @@ static void add_models(json_t *conditions, const struct gv_report_saturation_lis
     }
 }
 
-static void judge_own_links(json_t *findings, const struct gv_admin_parts *parts)
+static void judge_own_links(struct gv_findings *findings, const struct gv_admin_parts *parts)
 {
-    json_t *nodes = json_pack("[{s:s, s:o*}]", "name", parts->shared->node_name, "status",
-                              gv_cluster_api_membership(parts));
-    json_t *observations = json_array();
-    gv_links_judge(findings, observations, nodes);
-    json_decref(observations);
-    json_decref(nodes);
+    struct gv_report_surveyed_node own = {.node.name = parts->shared->node_name,
+                                          .survey.status =
+                                              gv_cluster_api_membership(findings->memory, parts)};
+    gv_links_judge(findings, &(struct gv_report_surveyed_node_list){.items = &own, .count = 1});
 }
 
 /* They follow from this node's own traffic and links, since nodes exchange no reports while nobody
@@ -114,7 +112,7 @@ static void add_findings(struct gv_report_memory *memory, json_t *conditions,
     struct gv_report_part report = gv_dashboard_own_report(memory, parts);
     struct gv_figures counts = gv_figures_decode(report.counts);
     double requests = counts.of[GV_FIGURE_REQUESTS];
-    json_t *findings = gv_report_keep(memory, json_object());
+    struct gv_findings *findings = &(struct gv_findings){.memory = memory};
     gv_findings_merge(findings, &report.findings);
     (void)gv_findings_of_failures(findings, report.causes, requests,
                                   requests > 0 ? counts.of[GV_FIGURE_FAILED] / requests : 0);
@@ -125,8 +123,7 @@ static void add_findings(struct gv_report_memory *memory, json_t *conditions,
         gv_targets_describe(memory, &report.attainment, parts->shared->config, parts->demand);
     gv_findings_of_targets(findings, &attainment);
     judge_own_links(findings, parts);
-    struct gv_report_named_finding_list found = gv_findings_report(memory, findings);
-    GV_EACH (named, found) {
+    GV_EACH (named, findings->list) {
         /* The refusals and evictions of an overload belong to its event. */
         const struct gv_report_finding *finding = &named->finding;
         bool is_overload = is_saturated && (strcmp(finding->kind, "unserved") == 0 ||

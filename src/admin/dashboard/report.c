@@ -90,8 +90,8 @@ static void add_alarm(struct gv_report_memory *memory, struct gv_report_alarm_li
 }
 
 static struct gv_report_alarm_list list_alarms(struct gv_report_memory *memory,
-                                               const struct gv_admin_parts *parts, json_t *findings,
-                                               uint64_t now_ms)
+                                               const struct gv_admin_parts *parts,
+                                               struct gv_findings *findings, uint64_t now_ms)
 {
     struct gv_report_alarm_list alarms = {};
     struct gv_mesh_view view;
@@ -160,13 +160,12 @@ struct gv_report_part gv_dashboard_own_report(struct gv_report_memory *memory,
     report.in_flight = gv_load_own_total(shared->load);
     report.waiting = gauge("gv_admission_waiting");
     report.admission = gv_queue_state_report(memory, shared);
-    json_t *findings = json_object();
-    report.alarms = list_alarms(memory, parts, findings, now_ms);
-    gv_findings_of_providers(findings, shared);
-    gv_findings_of_setup(findings, parts, view);
-    gv_findings_of_engines(findings, parts, view, &report);
-    report.findings = gv_findings_report(memory, findings);
-    json_decref(findings);
+    struct gv_findings findings = {.memory = memory};
+    report.alarms = list_alarms(memory, parts, &findings, now_ms);
+    gv_findings_of_providers(&findings, shared);
+    gv_findings_of_setup(&findings, parts, view);
+    gv_findings_of_engines(&findings, parts, view, &report);
+    report.findings = findings.list;
     add_avoided(memory, &report, shared, view);
     report.tenants = gv_spending_report(memory, now_ms);
     report.overflow = gv_overflow_report(memory);
@@ -194,12 +193,13 @@ void gv_dashboard_add_details(struct gv_report_memory *memory, const struct gv_a
     }
     report->sessions =
         gv_session_counts_report(memory, parts->shared->turn_log, gv_session_clock_now());
-    report->status = gv_report_keep(memory, gv_cluster_api_membership(parts));
-    if (json_array_size(json_object_get(report->status, "members")) > 1) {
+    struct gv_report_survey *survey = &report->survey;
+    survey->status = gv_cluster_api_membership(memory, parts);
+    if (survey->status != nullptr && survey->status->members.count > 1) {
         struct gv_report_config config = gv_config_api_report(memory, parts, true);
         struct gv_report_keys keys = gv_keys_api_report(memory, parts);
-        report->config = gv_report_keep(memory, GV_REPORT_ENCODE(memory, config, &config));
-        report->keys = gv_report_keep(memory, GV_REPORT_ENCODE(memory, keys, &keys));
+        survey->config = GV_REPORT_COPY(memory, &config);
+        survey->keys = GV_REPORT_COPY(memory, &keys);
     }
 }
 

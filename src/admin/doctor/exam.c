@@ -104,8 +104,12 @@ void gv_exam_report(struct gv_exam *exam, enum gv_finding_id problem,
                     const struct gv_engine_flag *flag, const char *detail)
 {
     const char *url = gv_json_text(exam->result, "url");
-    json_array_append_new(exam->shared->findings,
-                          gv_findings_observe_engine(problem, flag, url, detail));
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    struct gv_report_observation seen =
+        gv_findings_observe_engine(&memory, problem, flag, url, detail);
+    json_array_append_new(exam->shared->findings, GV_REPORT_ENCODE(&memory, observation, &seen));
+    gv_report_memory_deinit(&memory);
 }
 
 void gv_exam_end(struct gv_exam *exam, enum gv_finding_id problem, const char *detail)

@@ -17,7 +17,11 @@
 static void add(json_t *findings, enum gv_finding_id problem, const char *subject,
                 const char *detail)
 {
-    json_array_append_new(findings, gv_observation_new(problem, subject, detail));
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    struct gv_report_observation seen = gv_observation(&memory, problem, subject, detail);
+    json_array_append_new(findings, GV_REPORT_ENCODE(&memory, observation, &seen));
+    gv_report_memory_deinit(&memory);
 }
 
 static void add_reported(void *findings, enum gv_finding_id problem, const char *source,

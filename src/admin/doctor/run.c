@@ -141,9 +141,10 @@ static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
     const struct run *run = fan_out->plan.state;
     for (uint32_t i = run->begun_count; i < run->worker_count; i++) {
         const char *url = gv_json_text(json_array_get(run->results, i), "url");
+        struct gv_report_observation seen = gv_observation(
+            &response->memory, GV_FINDING_UNTRIED, url, "the timeout expired before its turn");
         json_array_append_new(run->shared.findings,
-                              gv_findings_observe_engine(GV_FINDING_UNTRIED, NULL, url,
-                                                         "the timeout expired before its turn"));
+                              GV_REPORT_ENCODE(&response->memory, observation, &seen));
     }
     gv_response_json(response, 200,
                      json_pack("{s:s, s:i, s:O, s:O}", "node", run->shared.node->node_name,

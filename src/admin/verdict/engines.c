@@ -128,27 +128,29 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
     lacks[GV_FINDING_ASSUMED_SPEED] = !belief.has_prefill_speed && has_slow_first_tokens(&counts);
 }
 
-json_t *gv_findings_observe_engine(enum gv_finding_id id, const struct gv_engine_flag *flag,
-                                   const char *subject, const char *detail)
+struct gv_report_observation gv_findings_observe_engine(struct gv_report_memory *memory,
+                                                        enum gv_finding_id id,
+                                                        const struct gv_engine_flag *flag,
+                                                        const char *subject, const char *detail)
 {
-    json_t *json = gv_observation_new(id, subject, detail);
-    const char *more = gv_catalogue[id].remedy;
-    if (flag != NULL && flag->name == NULL) {
-        json_object_update_new(json,
-                               json_pack("{s:s, s:n, s:s}", "level", "note", "flag", "remedy",
-                                         "No flag is known for this at this kind of engine."));
-    } else if (flag != NULL) {
-        json_t *remedy = json_sprintf(
-            "Start the engine %s %s%s%s.%s%s", flag->must_be_absent ? "without" : "with",
-            flag->name, flag->value != NULL ? " " : "", flag->value != NULL ? flag->value : "",
-            more[0] != '\0' ? " " : "", more);
-        json_object_update_new(json, json_pack("{s:s, s:o}", "flag", flag->name, "remedy", remedy));
+    struct gv_report_observation seen = gv_observation(memory, id, subject, detail);
+    const char *more = seen.remedy;
+    if (flag != nullptr && flag->name == nullptr) {
+        seen.level = "note";
+        seen.flag = nullptr;
+        seen.remedy = "No flag is known for this at this kind of engine.";
+    } else if (flag != nullptr) {
+        seen.flag = flag->name;
+        seen.remedy = gv_report_print(memory, "Start the engine %s %s%s%s.%s%s",
+                                      flag->must_be_absent ? "without" : "with", flag->name,
+                                      flag->value != nullptr ? " " : "", gv_or_empty(flag->value),
+                                      more[0] != '\0' ? " " : "", more);
     }
-    return json;
+    return seen;
 }
 
-/* Each kind of engine has its own flags, and so a finding of its own. */
-static void observe(json_t *found, enum gv_finding_id id, const struct survey *survey,
+static void observe(struct gv_report_memory *memory, struct gv_report_observation_list *found,
+                    enum gv_finding_id id, const struct survey *survey,
                     const struct gv_worker *worker)
 {
     const struct gv_engine_flags *flags = &gv_engine_find(worker->runtime)->flags;
@@ -166,16 +168,28 @@ static void observe(json_t *found, enum gv_finding_id id, const struct survey *s
         (void)snprintf(detail, sizeof detail, "(for about %u s)",
                        gv_outlier_get(survey->shared->load, worker->index).stalled_s);
     }
-    json_t *seen = gv_findings_observe_engine(id, mends[id], worker->url, detail);
-    json_t *by_flag = gv_json_child(found, gv_catalogue[id].title);
-    const char *flag = gv_json_text(seen, "flag");
-    if (json_object_get(by_flag, flag) == NULL) {
-        json_object_set_new(by_flag, flag, json_array());
-    }
-    json_array_append_new(json_object_get(by_flag, flag), seen);
+    struct gv_report_observation seen =
+        gv_findings_observe_engine(memory, id, mends[id], worker->url, detail);
+    GV_REPORT_APPEND(memory, found, &seen);
 }
 
-void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts,
+/* Each kind of engine has its own flags, and so a finding of its own. */
+static void add_by_flag(struct gv_findings *findings, enum gv_finding_id id,
+                        struct gv_report_observation_list rest)
+{
+    while (rest.count > 0) {
+        struct gv_report_observation_list alike = {};
+        struct gv_report_observation_list others = {};
+        GV_EACH (seen, rest) {
+            bool is_alike = gv_text_is(seen->flag, gv_or_empty(rest.items[0].flag));
+            GV_REPORT_APPEND(findings->memory, is_alike ? &alike : &others, seen);
+        }
+        gv_findings_add_observed(findings, id, "Worker", &alike);
+        rest = others;
+    }
+}
+
+void gv_findings_of_engines(struct gv_findings *findings, const struct gv_admin_parts *parts,
                             const struct gv_registry_view *view,
                             const struct gv_report_part *report)
 {
@@ -187,7 +201,7 @@ void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts
                             .ignored_at_s = json_object(),
                             .has_reuse = counts.of[GV_FIGURE_MATCHED_BLOCKS] >
                                          REUSE_SHARE * counts.of[GV_FIGURE_BLOCKS]};
-    json_t *found = json_object(); /* {TITLE: {FLAG: [OBSERVATION]}} */
+    struct gv_report_observation_list found[GV_FINDING_COUNT] = {};
     gv_metric_each("gv_stream_token_ids_ignored_timestamp_seconds", read_ignored,
                    survey.ignored_at_s);
     for (uint32_t i = 0; i < view->count; i++) {
@@ -201,18 +215,12 @@ void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts
         }
         for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
             if (lacks[id]) {
-                observe(found, id, &survey, worker);
+                observe(findings->memory, &found[id], id, &survey, worker);
             }
         }
     }
     for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
-        const char *flag;
-        json_t *seen;
-        json_object_foreach(json_object_get(found, gv_catalogue[id].title), flag, seen)
-        {
-            gv_findings_add_observed(findings, id, "Worker", seen);
-        }
+        add_by_flag(findings, id, found[id]);
     }
-    json_decref(found);
     json_decref(survey.ignored_at_s);
 }

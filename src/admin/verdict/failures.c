@@ -123,19 +123,19 @@ static struct gv_tally_text leaders(json_t *tally, const char *name)
     return gv_tally_leaders(json_object_get(tally, name), gv_tally_get(tally, "count"));
 }
 
-static json_t *evidence_of(const char *cause, json_t *tally)
+static const char *evidence_of(struct gv_report_memory *memory, const char *cause, json_t *tally)
 {
     struct gv_tally_text models = leaders(tally, "models");
     struct gv_tally_text statuses = leaders(tally, "statuses");
     struct gv_tally_text nodes = leaders(tally, "nodes");
     double count = gv_tally_get(tally, "count");
-    return json_sprintf("%.0f request%s%s%s ended as `%s`%s%s%s%s.", count, count == 1 ? "" : "s",
-                        models.text[0] != '\0' ? " for " : "", models.text, cause,
-                        statuses.text[0] != '\0' ? " with status " : "", statuses.text,
-                        nodes.text[0] != '\0' ? ", at node " : "", nodes.text);
+    return gv_report_print(memory, "%.0f request%s%s%s ended as `%s`%s%s%s%s.", count,
+                           count == 1 ? "" : "s", models.text[0] != '\0' ? " for " : "",
+                           models.text, cause, statuses.text[0] != '\0' ? " with status " : "",
+                           statuses.text, nodes.text[0] != '\0' ? ", at node " : "", nodes.text);
 }
 
-static json_t *culprit_of(enum gv_fault fault, json_t *tally)
+static const char *culprit_of(struct gv_report_memory *memory, enum gv_fault fault, json_t *tally)
 {
     struct gv_tally_text workers = leaders(tally, "workers");
     struct gv_tally_text senders = leaders(tally, "senders");
@@ -144,14 +144,14 @@ static json_t *culprit_of(enum gv_fault fault, json_t *tally)
         return NULL;
     }
     if (fault == GV_FAULT_CLIENT) {
-        return json_sprintf("Sent by %s%s%s.", senders.text, has_worker ? "; rejected by " : "",
-                            workers.text);
+        return gv_report_print(memory, "Sent by %s%s%s.", senders.text,
+                               has_worker ? "; rejected by " : "", workers.text);
     }
     /* Shares would be read as the rates at which these senders fail. */
     senders = gv_tally_leaders(json_object_get(tally, "senders"), 0);
-    return has_worker
-               ? json_sprintf("Worker %s. The requests came from %s.", workers.text, senders.text)
-               : json_sprintf("The requests came from %s.", senders.text);
+    return has_worker ? gv_report_print(memory, "Worker %s. The requests came from %s.",
+                                        workers.text, senders.text)
+                      : gv_report_print(memory, "The requests came from %s.", senders.text);
 }
 
 /* The failures of one fault. */
@@ -196,7 +196,7 @@ static enum gv_severity severity_of(const struct failures *of, const char *cause
     return is_large(count, share) && !is_usual ? GV_SEVERITY_WARNING : GV_SEVERITY_NOTICE;
 }
 
-static void add_causes(json_t *findings, const struct failures *of)
+static void add_causes(struct gv_findings *findings, const struct failures *of)
 {
     static const enum gv_finding_id ids[] = {
         [GV_FAULT_SERVICE] = GV_FINDING_FAILURES, GV_FINDING_UNSERVED, GV_FINDING_REJECTIONS};
@@ -214,21 +214,21 @@ static void add_causes(json_t *findings, const struct failures *of)
             continue;
         }
         struct wording wording = wording_of(cause);
-        gv_findings_add(
-            findings,
-            (struct gv_finding){
-                .severity = severity_of(of, cause, count),
-                .id = ids[of->fault],
-                .subject = json_sprintf("Requests %s: %s", verbs[of->fault], wording.phrase),
-                .title = json_sprintf("%.0f%% of requests %s: %s", 100 * share, verbs[of->fault],
-                                      wording.phrase),
-                .evidence = evidence_of(cause, tally),
-                .culprit = culprit_of(of->fault, tally),
-                .remedy = json_string(wording.remedy)});
+        gv_findings_add(findings,
+                        (struct gv_finding){
+                            .severity = severity_of(of, cause, count),
+                            .id = ids[of->fault],
+                            .subject = gv_report_print(findings->memory, "Requests %s: %s",
+                                                       verbs[of->fault], wording.phrase),
+                            .title = gv_report_print(findings->memory, "%.0f%% of requests %s: %s",
+                                                     100 * share, verbs[of->fault], wording.phrase),
+                            .evidence = evidence_of(findings->memory, cause, tally),
+                            .culprit = culprit_of(findings->memory, of->fault, tally),
+                            .remedy = wording.remedy});
     }
 }
 
-bool gv_findings_of_failures(json_t *findings, json_t *causes, double request_count,
+bool gv_findings_of_failures(struct gv_findings *findings, json_t *causes, double request_count,
                              double failed_share)
 {
     struct failures ours = failures_of(causes, GV_FAULT_SERVICE, request_count);

@@ -4,32 +4,30 @@
 #include <ctype.h>
 #include <string.h>
 
-json_t *gv_findings_sentence(const char *clause, const char *more)
+const char *gv_findings_sentence(struct gv_report_memory *memory, const char *clause,
+                                 const char *more)
 {
     if (clause[0] == '\0') {
-        return json_string(more);
+        return gv_report_string(memory, more);
     }
-    return json_sprintf("%c%s%s%s%s", toupper((unsigned char)clause[0]), clause + 1,
-                        clause[strlen(clause) - 1] == '.' ? "" : ".", more[0] != '\0' ? " " : "",
-                        more);
+    return gv_report_print(memory, "%c%s%s%s%s", toupper((unsigned char)clause[0]), clause + 1,
+                           clause[strlen(clause) - 1] == '.' ? "" : ".", more[0] != '\0' ? " " : "",
+                           more);
 }
 
-void gv_findings_merge(json_t *findings, const struct gv_report_named_finding_list *reported)
+void gv_findings_merge(struct gv_findings *findings,
+                       const struct gv_report_named_finding_list *reported)
 {
     GV_EACH (named, *reported) {
-        const struct gv_report_finding *finding = &named->finding;
-        if (finding->title[0] != '\0' && json_object_get(findings, named->subject) == NULL &&
-            json_object_size(findings) < GV_TALLY_MEMBERS_MAX) {
-            gv_findings_add(findings,
-                            (struct gv_finding){.severity = gv_severity_of(finding),
-                                                .subject = json_string(named->subject),
-                                                .title = json_string(finding->title),
-                                                .evidence = json_string(finding->evidence),
-                                                .culprit = json_string(finding->culprit),
-                                                .remedy = json_string(finding->remedy)});
-            /* A newer node may know more kinds. */
-            json_object_set_new(json_object_get(findings, named->subject),
-                                GV_REPORT_NAME(finding, kind), json_string(finding->kind));
+        if (named->finding.title[0] != '\0' && findings->list.count < GV_TALLY_MEMBERS_MAX &&
+            GV_REPORT_FIND(findings->list, subject, named->subject) == nullptr) {
+            /* A newer node may know more levels. */
+            struct gv_report_named_finding added = *named;
+            added.finding.level = gv_severity_name(gv_severity_of(&named->finding));
+            added.finding.text =
+                added.finding.text[0] != '\0' ? added.finding.text : added.finding.title;
+            added.finding.count = 1;
+            GV_REPORT_APPEND(findings->memory, &findings->list, &added);
         }
     }
 }

@@ -24,11 +24,13 @@ struct gv_wait_row;
 
 /* ---- findings.c ---- */
 
-/** A sentence made of `clause`, followed by the sentences `more`. A new reference. */
-json_t *gv_findings_sentence(const char *clause, const char *more);
+/** A sentence made of `clause`, followed by the sentences `more`. */
+const char *gv_findings_sentence(struct gv_report_memory *memory, const char *clause,
+                                 const char *more);
 
 /** Add those of a node's `reported` findings whose subjects are new. */
-void gv_findings_merge(json_t *findings, const struct gv_report_named_finding_list *reported);
+void gv_findings_merge(struct gv_findings *findings,
+                       const struct gv_report_named_finding_list *reported);
 
 /* ---- failures.c ---- */
 
@@ -44,7 +46,7 @@ double gv_findings_count_failures(const json_t *causes, enum gv_fault fault, con
 
 /** Judge such a tally of `request_count` requests, of which `failed_share` failed by the fault of
  * the service. Returns whether that share is large. */
-bool gv_findings_of_failures(json_t *findings, json_t *causes, double request_count,
+bool gv_findings_of_failures(struct gv_findings *findings, json_t *causes, double request_count,
                              double failed_share);
 
 /* ---- waits.c ---- */
@@ -57,18 +59,19 @@ void gv_findings_describe_waits(json_t *waits, const char *model,
                                 struct gv_report_traffic *traffic);
 
 /** Saturated models, and long waits that no saturation explains. */
-void gv_findings_of_waits(json_t *findings, const struct gv_report_overview *overview,
+void gv_findings_of_waits(struct gv_findings *findings, const struct gv_report_overview *overview,
                           json_t *waits);
 
 /* ---- missed_targets.c ---- */
 
 /** Models that miss the operator's TTFT target. */
-void gv_findings_of_targets(json_t *findings, const struct gv_report_attainment_list *attainment);
+void gv_findings_of_targets(struct gv_findings *findings,
+                            const struct gv_report_attainment_list *attainment);
 
 /* ---- waste.c ---- */
 
 /** Senders that waste prefill, and engines that miss their caches. */
-void gv_findings_of_prefill(json_t *findings, const struct gv_report_prefill *prefill);
+void gv_findings_of_prefill(struct gv_findings *findings, const struct gv_report_prefill *prefill);
 
 /** `prefill` is that of one among `node_count` nodes, which sees only a part of each sender's
  * requests. Mark the senders as wasteful that would be so if all nodes saw the same. */
@@ -76,13 +79,15 @@ void gv_findings_extrapolate_prefill(struct gv_report_prefill *prefill, uint32_t
 
 /* ---- engines.c ---- */
 
-/** As gv_observation_new(). `flag` is the engine's flag that mends the problem, or NULL. One
+/** As gv_observation(). `flag` is the engine's flag that mends the problem, or NULL. One
  * without a name makes it a note, since an operator can do nothing about it. */
-json_t *gv_findings_observe_engine(enum gv_finding_id id, const struct gv_engine_flag *flag,
-                                   const char *subject, const char *detail);
+struct gv_report_observation gv_findings_observe_engine(struct gv_report_memory *memory,
+                                                        enum gv_finding_id id,
+                                                        const struct gv_engine_flag *flag,
+                                                        const char *subject, const char *detail);
 
 /** What this node has seen its engines lack. `report` has the fields of its window. */
-void gv_findings_of_engines(json_t *findings, const struct gv_admin_parts *parts,
+void gv_findings_of_engines(struct gv_findings *findings, const struct gv_admin_parts *parts,
                             const struct gv_registry_view *view,
                             const struct gv_report_part *report);
 
@@ -120,23 +125,23 @@ void gv_findings_diagnose_ranks(const struct gv_proxy_shared *shared,
 
 /* ---- providers.c ---- */
 
-void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *shared);
+void gv_findings_of_providers(struct gv_findings *findings, const struct gv_proxy_shared *shared);
 
 /* ---- setup.c ---- */
 
 /** The problems of service discovery, and those of pairs.c, ports.c and ranks.c. */
-void gv_findings_of_setup(json_t *findings, const struct gv_admin_parts *parts,
+void gv_findings_of_setup(struct gv_findings *findings, const struct gv_admin_parts *parts,
                           const struct gv_registry_view *view);
 
 /* ---- membership.c ---- */
 
 /** That this node is alone, and why. */
-void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
+void gv_findings_of_mesh(struct gv_findings *findings, const struct gv_config *config,
                          const struct gv_mesh_view *view);
 
 /** That nodes which this one takes for dead seem to be serving. The overview does not ask them,
  * because their addresses may be another host's by now, which must not get the viewer's key. */
-void gv_findings_of_partition(json_t *findings, const struct gv_proxy_shared *shared,
+void gv_findings_of_partition(struct gv_findings *findings, const struct gv_proxy_shared *shared,
                               const struct gv_mesh_view *view, uint64_t now_ms);
 
 #endif

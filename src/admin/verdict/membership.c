@@ -18,43 +18,45 @@ static const char *find_difference(const struct gv_mesh_view *view)
                                                  : NULL;
 }
 
-static json_t *describe_cause(const char *difference, const struct gv_link_failure *error)
+static const char *describe_cause(struct gv_report_memory *memory, const char *difference,
+                                  const struct gv_link_failure *error)
 {
     static const char loss[] =
         "It serves requests, but shares no caches, loads or limits with other nodes.";
     char addr[GV_ADDR_TEXT_BYTES];
     if (difference != NULL) {
-        return json_sprintf("A peer has another %s. %s", difference, loss);
+        return gv_report_print(memory, "A peer has another %s. %s", difference, loss);
     }
-    return error != NULL ? json_sprintf("No node responds at its seeds (%s: %s). %s",
-                                        gv_addr_format(&error->addr, addr), error->text, loss)
-                         : json_sprintf("No node responds at its seeds. %s", loss);
+    return error != NULL ? gv_report_print(memory, "No node responds at its seeds (%s: %s). %s",
+                                           gv_addr_format(&error->addr, addr), error->text, loss)
+                         : gv_report_print(memory, "No node responds at its seeds. %s", loss);
 }
 
-static json_t *advise(const struct gv_mesh_view *view, const char *difference,
-                      const struct gv_link_failure *error)
+static const char *advise(struct gv_report_memory *memory, const struct gv_mesh_view *view,
+                          const char *difference, const struct gv_link_failure *error)
 {
     if (difference == OTHER_RELEASE) {
-        return json_string("Upgrade older nodes to " GV_OLDEST_PEER " first; the log event "
-                           "mesh.refused names them.");
+        return "Upgrade older nodes to " GV_OLDEST_PEER " first; the log event "
+               "mesh.refused names them.";
     }
     if (difference != NULL) {
-        return json_sprintf("Give all nodes the same %s; the log event mesh.refused has both "
-                            "values. %s",
-                            difference,
-                            view->mesh.refused_clock > 0 ? "No restart is needed."
-                                                         : "Then restart this node.");
+        return gv_report_print(memory,
+                               "Give all nodes the same %s; the log event mesh.refused has both "
+                               "values. %s",
+                               difference,
+                               view->mesh.refused_clock > 0 ? "No restart is needed."
+                                                            : "Then restart this node.");
     }
     if (view->bound.family == 4 &&
         (view->advertised.family == 6 || (error != NULL && error->addr.family == 6))) {
-        return json_string("Its seeds are IPv6 addresses, but it listens only on IPv4. Restart all "
-                           "nodes with --host ::.");
+        return "Its seeds are IPv6 addresses, but it listens only on IPv4. Restart all "
+               "nodes with --host ::.";
     }
-    return json_string("Check that a seed is the --mesh-port of a running node, open for TCP and "
-                       "UDP. If this is the first node, start the others.");
+    return "Check that a seed is the --mesh-port of a running node, open for TCP and "
+           "UDP. If this is the first node, start the others.";
 }
 
-void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
+void gv_findings_of_mesh(struct gv_findings *findings, const struct gv_config *config,
                          const struct gv_mesh_view *view)
 {
     if (!view->alarms[GV_ALARM_ALONE]) {
@@ -62,23 +64,23 @@ void gv_findings_of_mesh(json_t *findings, const struct gv_config *config,
     }
     const char *difference = find_difference(view);
     const struct gv_link_failure *error = gv_link_state_join_failure(view);
-    json_t *title = json_sprintf("Node %s is alone: it has not joined its cluster", view->node);
+    const char *title = gv_report_print(
+        findings->memory, "Node %s is alone: it has not joined its cluster", view->node);
     json_t *seeds = json_object();
     for (size_t i = 0; i < config->seeds.count; i++) {
         gv_tally_count(seeds, config->seeds.items[i], 1);
     }
-    gv_findings_add(
-        findings,
-        (struct gv_finding){
-            .severity = GV_SEVERITY_WARNING,
-            .id = GV_FINDING_ALONE,
-            .subject = json_incref(title),
-            .title = title,
-            .evidence = describe_cause(difference, error),
-            .culprit = config->seeds.count > 0
-                           ? json_sprintf("Its --seeds are %s.", gv_tally_leaders(seeds, 0).text)
-                           : json_string("Its seeds come from service discovery."),
-            .remedy = advise(view, difference, error)});
+    gv_findings_add(findings,
+                    (struct gv_finding){
+                        .severity = GV_SEVERITY_WARNING,
+                        .id = GV_FINDING_ALONE,
+                        .title = title,
+                        .evidence = describe_cause(findings->memory, difference, error),
+                        .culprit = config->seeds.count > 0
+                                       ? gv_report_print(findings->memory, "Its --seeds are %s.",
+                                                         gv_tally_leaders(seeds, 0).text)
+                                       : "Its seeds come from service discovery.",
+                        .remedy = advise(findings->memory, view, difference, error)});
     json_decref(seeds);
 }
 
@@ -101,19 +103,17 @@ static bool has_foreign_load(const struct gv_proxy_shared *shared, uint64_t now_
     return foreign > 1 && foreign > GV_LOAD_FOREIGN_SHARE * all;
 }
 
-void gv_findings_of_partition(json_t *findings, const struct gv_proxy_shared *shared,
+void gv_findings_of_partition(struct gv_findings *findings, const struct gv_proxy_shared *shared,
                               const struct gv_mesh_view *view, uint64_t now_ms)
 {
-    json_t *seen = json_array();
+    struct gv_report_observation_list seen = {};
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct gv_member *member = &view->members[i];
         if (member->status == GV_MEMBER_DEAD && !member->is_forgotten) {
-            json_array_append_new(
-                seen, gv_observation_new(GV_FINDING_LIKELY_PARTITION, member->name, ""));
+            gv_observe(findings->memory, &seen, GV_FINDING_LIKELY_PARTITION, member->name, "");
         }
     }
-    if (json_array_size(seen) > 0 && has_foreign_load(shared, now_ms)) {
-        gv_findings_add_observed(findings, GV_FINDING_LIKELY_PARTITION, "Node", seen);
+    if (seen.count > 0 && has_foreign_load(shared, now_ms)) {
+        gv_findings_add_observed(findings, GV_FINDING_LIKELY_PARTITION, "Node", &seen);
     }
-    json_decref(seen);
 }

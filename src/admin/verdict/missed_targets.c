@@ -42,17 +42,18 @@ static const char *name_of(const struct gv_report_attainment *model)
     return strcmp(model->model, GV_MODEL_UNKNOWN) == 0 ? "The cluster" : model->model;
 }
 
-static json_t *title_of(const struct gv_report_attainment *model,
-                        const struct gv_report_attained *figures, const char *tenant)
+static const char *title_of(struct gv_report_memory *memory,
+                            const struct gv_report_attainment *model,
+                            const struct gv_report_attained *figures, const char *tenant)
 {
     char target[32] = "";
     if (figures->target_ms.is_known) {
         (void)snprintf(target, sizeof target, " of %.7g s",
                        (double)figures->target_ms.value / 1000);
     }
-    return json_sprintf("%s misses the TTFT target%s in %.1f%% of the requests%s%s", name_of(model),
-                        target, 100 * (1 - figures->share), tenant[0] != '\0' ? " of tenant " : "",
-                        tenant);
+    return gv_report_print(memory, "%s misses the TTFT target%s in %.1f%% of the requests%s%s",
+                           name_of(model), target, 100 * (1 - figures->share),
+                           tenant[0] != '\0' ? " of tenant " : "", tenant);
 }
 
 static struct gv_report_late_requests late_of(const struct gv_report_attained *figures)
@@ -60,7 +61,8 @@ static struct gv_report_late_requests late_of(const struct gv_report_attained *f
     return figures->late != nullptr ? *figures->late : (struct gv_report_late_requests){};
 }
 
-static json_t *evidence_of(const struct gv_report_attained *figures)
+static const char *evidence_of(struct gv_report_memory *memory,
+                               const struct gv_report_attained *figures)
 {
     struct gv_report_late_requests late = late_of(figures);
     char times[192] = "";
@@ -76,11 +78,12 @@ static json_t *evidence_of(const struct gv_report_attained *figures)
         (void)snprintf(failures, sizeof failures, " %" PRIu64 " failed before the deadline.",
                        figures->missed - late.requests);
     }
-    return json_sprintf("%" PRIu64 " of %" PRIu64 " requests missed it.%s%s", figures->missed,
-                        figures->requests, failures, times);
+    return gv_report_print(memory, "%" PRIu64 " of %" PRIu64 " requests missed it.%s%s",
+                           figures->missed, figures->requests, failures, times);
 }
 
-static json_t *who_is_affected(const struct gv_report_attainment *model)
+static const char *who_is_affected(struct gv_report_memory *memory,
+                                   const struct gv_report_attainment *model)
 {
     json_t *misses = json_object();
     GV_EACH (tenant, model->tenants) {
@@ -90,10 +93,12 @@ static json_t *who_is_affected(const struct gv_report_attainment *model)
     }
     struct gv_tally_text names = gv_tally_leaders(misses, (double)model->figures.missed);
     json_decref(misses);
-    return names.text[0] != '\0' ? json_sprintf("The misses affect %s.", names.text) : NULL;
+    return names.text[0] != '\0' ? gv_report_print(memory, "The misses affect %s.", names.text)
+                                 : NULL;
 }
 
-static json_t *remedy_by_estimate(const struct gv_report_ttft_estimate *estimate)
+static const char *remedy_by_estimate(struct gv_report_memory *memory,
+                                      const struct gv_report_ttft_estimate *estimate)
 {
     double target_s = (double)estimate->target_ms / 1000;
     bool is_regular = strcmp(estimate->pool, "regular") == 0;
@@ -104,55 +109,57 @@ static json_t *remedy_by_estimate(const struct gv_report_ttft_estimate *estimate
                    is_regular ? "" : estimate->pool, is_regular ? "" : " ",
                    estimate->ready_engines == 1 ? "" : "s");
     return estimate->target_engines > 0
-               ? json_sprintf("%s %" PRIu64
-                              " engines would meet %.7g s: add engines, or raise the target.",
-                              attainable, estimate->target_engines, target_s)
-               : json_sprintf(
+               ? gv_report_print(memory,
+                                 "%s %" PRIu64
+                                 " engines would meet %.7g s: add engines, or raise the target.",
+                                 attainable, estimate->target_engines, target_s)
+               : gv_report_print(
+                     memory,
                      "%s No number of engines would meet %.7g s, since a prefill takes longer: "
                      "raise the target.",
                      attainable, target_s);
 }
 
-static json_t *remedy_of(const struct gv_report_ttft_estimate *estimate,
-                         const struct gv_report_attained *figures)
+static const char *remedy_of(struct gv_report_memory *memory,
+                             const struct gv_report_ttft_estimate *estimate,
+                             const struct gv_report_attained *figures)
 {
     struct gv_report_late_requests late = late_of(figures);
     if (estimate != nullptr && estimate->attainable_ms > estimate->target_ms) {
-        return remedy_by_estimate(estimate);
+        return remedy_by_estimate(memory, estimate);
     }
     if (2 * late.requests < figures->missed) {
-        return json_string(
-            "Most misses are errors, which `vinectl top` lists. A queue timeout below "
-            "the target also causes them.");
+        return "Most misses are errors, which `vinectl top` lists. A queue timeout below "
+               "the target also causes them.";
     }
     if (2 * late.by_queueing > late.requests) {
-        return json_string(
-            "Queueing in the nodes made them late: in a burst, behind other classes or "
-            "tenants, or at --max-concurrent-requests. If it lasts, add engines.");
+        return "Queueing in the nodes made them late: in a burst, behind other classes or "
+               "tenants, or at --max-concurrent-requests. If it lasts, add engines.";
     }
-    return json_string(
-        "Queueing in the nodes is not the cause: the engines alone take longer than the "
-        "target. Look for engine queues in `vinectl top` and for misses in `vinectl cache`, or "
-        "raise the target.");
+    return "Queueing in the nodes is not the cause: the engines alone take longer than the "
+           "target. Look for engine queues in `vinectl top` and for misses in `vinectl cache`, or "
+           "raise the target.";
 }
 
-void gv_findings_of_targets(json_t *findings, const struct gv_report_attainment_list *attainment)
+void gv_findings_of_targets(struct gv_findings *findings,
+                            const struct gv_report_attainment_list *attainment)
 {
     GV_EACH (model, *attainment) {
         const struct gv_report_tenant_attainment *tenant = find_missing_tenant(model);
         const struct gv_report_attained *figures =
             tenant != nullptr ? &tenant->figures : &model->figures;
         if (strcmp(model->source, "operator") == 0 && is_missing(figures)) {
-            gv_findings_add(
-                findings,
-                (struct gv_finding){
-                    .severity = GV_SEVERITY_WARNING,
-                    .id = GV_FINDING_TTFT_TARGET,
-                    .subject = json_sprintf("%s misses the TTFT target", name_of(model)),
-                    .title = title_of(model, figures, tenant != nullptr ? tenant->tenant : ""),
-                    .evidence = evidence_of(figures),
-                    .culprit = who_is_affected(model),
-                    .remedy = remedy_of(model->estimate, figures)});
+            gv_findings_add(findings,
+                            (struct gv_finding){
+                                .severity = GV_SEVERITY_WARNING,
+                                .id = GV_FINDING_TTFT_TARGET,
+                                .subject = gv_report_print(
+                                    findings->memory, "%s misses the TTFT target", name_of(model)),
+                                .title = title_of(findings->memory, model, figures,
+                                                  tenant != nullptr ? tenant->tenant : ""),
+                                .evidence = evidence_of(findings->memory, figures),
+                                .culprit = who_is_affected(findings->memory, model),
+                                .remedy = remedy_of(findings->memory, model->estimate, figures)});
         }
     }
 }

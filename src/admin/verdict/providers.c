@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-static void judge_state(json_t *findings, const struct gv_report_provider *provider,
+static void judge_state(struct gv_findings *findings, const struct gv_report_provider *provider,
                         const struct gv_report_provider_model *model)
 {
     const char *name = model->name;
@@ -14,22 +14,24 @@ static void judge_state(json_t *findings, const struct gv_report_provider *provi
     if (strcmp(state, "ready") == 0 || strcmp(state, "rejecting") == 0) {
         return;
     }
-    json_t *title = json_sprintf("The provider's model %s takes no requests", name);
+    const char *title =
+        gv_report_print(findings->memory, "The provider's model %s takes no requests", name);
     gv_findings_add(
         findings,
         (struct gv_finding){
             /* Rate limits come and go without an operator. */
             .severity = strcmp(state, "throttled") == 0 ? GV_SEVERITY_NOTICE : GV_SEVERITY_WARNING,
             .id = GV_FINDING_PROVIDER,
-            .subject = json_incref(title),
             .title = title,
-            .evidence = json_sprintf("Its state is `%s`, so nothing overflows to it.", state),
-            .culprit = json_sprintf("Provider %s.", provider->name),
-            .remedy = gv_findings_sentence(model->advice, "")});
+            .evidence = gv_report_print(findings->memory,
+                                        "Its state is `%s`, so nothing overflows to it.", state),
+            .culprit = gv_report_print(findings->memory, "Provider %s.", provider->name),
+            .remedy = gv_findings_sentence(findings->memory, model->advice, "")});
 }
 
 /* A few rejections may be the mistakes of single clients. */
-static void judge_rejections(json_t *findings, const struct gv_report_provider *provider,
+static void judge_rejections(struct gv_findings *findings,
+                             const struct gv_report_provider *provider,
                              const struct gv_report_provider_model *model)
 {
     const struct gv_report_rejections *rejections = model->rejections;
@@ -38,28 +40,26 @@ static void judge_rejections(json_t *findings, const struct gv_report_provider *
     }
     const struct gv_wording *wording = &gv_catalogue[GV_FINDING_PROVIDER_REJECTS];
     bool is_most = strcmp(model->state, "rejecting") == 0;
-    json_t *title = json_sprintf("The provider's model %s rejects requests", model->name);
-    gv_findings_add(findings,
-                    (struct gv_finding){
-                        .severity = is_most ? GV_SEVERITY_WARNING : GV_SEVERITY_NOTICE,
-                        .id = GV_FINDING_PROVIDER_REJECTS,
-                        .subject = json_incref(title),
-                        .title = title,
-                        .evidence = gv_findings_sentence(rejections->summary, wording->consequence),
-                        .culprit = json_sprintf("Provider %s.", provider->name),
-                        .remedy = json_string(wording->remedy)});
+    const char *title =
+        gv_report_print(findings->memory, "The provider's model %s rejects requests", model->name);
+    gv_findings_add(
+        findings, (struct gv_finding){
+                      .severity = is_most ? GV_SEVERITY_WARNING : GV_SEVERITY_NOTICE,
+                      .id = GV_FINDING_PROVIDER_REJECTS,
+                      .title = title,
+                      .evidence = gv_findings_sentence(findings->memory, rejections->summary,
+                                                       wording->consequence),
+                      .culprit = gv_report_print(findings->memory, "Provider %s.", provider->name),
+                      .remedy = wording->remedy});
 }
 
-void gv_findings_of_providers(json_t *findings, const struct gv_proxy_shared *shared)
+void gv_findings_of_providers(struct gv_findings *findings, const struct gv_proxy_shared *shared)
 {
-    struct gv_report_memory memory;
-    gv_report_memory_init(&memory);
-    struct gv_report_provider_list providers = gv_providers_state(&memory, shared);
+    struct gv_report_provider_list providers = gv_providers_state(findings->memory, shared);
     GV_EACH (provider, providers) {
         GV_EACH (model, provider->models) {
             judge_state(findings, provider, model);
             judge_rejections(findings, provider, model);
         }
     }
-    gv_report_memory_deinit(&memory);
 }

@@ -1,34 +1,35 @@
 /* setup.c - the findings about how workers are found and connected; see findings.h. */
 #include "admin/verdict/findings.h"
 
-/* `owner` has an array of observations, or NULL, for each problem of the catalogue. */
+struct collection {
+    struct gv_report_memory *memory;
+    struct gv_report_observation_list seen[GV_FINDING_COUNT];
+};
+
 static void collect(void *owner, enum gv_finding_id problem, const char *source, const char *why)
 {
-    json_t **seen = (json_t **)owner + problem;
-    json_t *detail = json_sprintf("(%s)", why);
-    const char *text = detail != NULL ? json_string_value(detail) : "";
-    *seen = *seen != NULL ? *seen : json_array();
-    json_array_append_new(*seen, gv_observation_new(problem, source, text));
-    json_decref(detail);
+    struct collection *collection = owner;
+    gv_observe(collection->memory, &collection->seen[problem], problem, source,
+               gv_report_print(collection->memory, "(%s)", why));
 }
 
-static void add_collected(json_t *findings, const char *noun, json_t *seen[GV_FINDING_COUNT])
+static void add_collected(struct gv_findings *findings, const char *noun,
+                          struct collection *collection)
 {
     for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
-        gv_findings_add_observed(findings, id, noun, seen[id]);
-        json_decref(seen[id]);
-        seen[id] = NULL;
+        gv_findings_add_observed(findings, id, noun, &collection->seen[id]);
+        collection->seen[id].count = 0;
     }
 }
 
-void gv_findings_of_setup(json_t *findings, const struct gv_admin_parts *parts,
+void gv_findings_of_setup(struct gv_findings *findings, const struct gv_admin_parts *parts,
                           const struct gv_registry_view *view)
 {
-    json_t *seen[GV_FINDING_COUNT] = {NULL};
-    gv_discovery_diagnose(parts->discovery, collect, seen);
-    add_collected(findings, "Source", seen);
-    gv_findings_diagnose_pairs(parts->shared, view, collect, seen);
-    gv_findings_diagnose_ports(parts->shared, view, collect, seen);
-    gv_findings_diagnose_ranks(parts->shared, view, collect, seen);
-    add_collected(findings, "Worker", seen);
+    struct collection collection = {.memory = findings->memory};
+    gv_discovery_diagnose(parts->discovery, collect, &collection);
+    add_collected(findings, "Source", &collection);
+    gv_findings_diagnose_pairs(parts->shared, view, collect, &collection);
+    gv_findings_diagnose_ports(parts->shared, view, collect, &collection);
+    gv_findings_diagnose_ranks(parts->shared, view, collect, &collection);
+    add_collected(findings, "Worker", &collection);
 }

@@ -59,12 +59,12 @@ void gv_findings_describe_waits(json_t *waits, const char *model, struct gv_repo
     json_decref(sum);
 }
 
-static json_t *who_waits(json_t *tally)
+static const char *who_waits(struct gv_report_memory *memory, json_t *tally)
 {
     double count = gv_tally_get(tally, "count");
     struct gv_tally_text senders = gv_tally_leaders(json_object_get(tally, "senders"), count);
     return senders.text[0] != '\0'
-               ? json_sprintf("The waiting requests come from %s.", senders.text)
+               ? gv_report_print(memory, "The waiting requests come from %s.", senders.text)
                : NULL;
 }
 
@@ -95,23 +95,26 @@ static const char *find_crowding_tenant(const struct gv_report_overview *overvie
     return NULL;
 }
 
-static json_t *remedy_of(const struct gv_report_overview *overview,
-                         const struct gv_report_group *group, json_t *waiting)
+static const char *remedy_of(struct gv_report_memory *memory,
+                             const struct gv_report_overview *overview,
+                             const struct gv_report_group *group, json_t *waiting)
 {
     const char *remedy = group->saturation->remedy;
     const char *waster = find_waster(overview, group->model);
     const char *tenant = find_crowding_tenant(overview, waiting);
     if (waster != NULL) {
-        return json_sprintf("First stop the prefill that %s wastes. If that is not enough: %s",
-                            waster, remedy);
+        return gv_report_print(memory,
+                               "First stop the prefill that %s wastes. If that is not enough: %s",
+                               waster, remedy);
     }
     return tenant != NULL
-               ? json_sprintf("%s Or have %s send less, or give it a --tenant-token-limit.", remedy,
-                              tenant)
-               : json_string(remedy);
+               ? gv_report_print(memory,
+                                 "%s Or have %s send less, or give it a --tenant-token-limit.",
+                                 remedy, tenant)
+               : remedy;
 }
 
-static void add_saturation(json_t *findings, const struct gv_report_overview *overview,
+static void add_saturation(struct gv_findings *findings, const struct gv_report_overview *overview,
                            const struct gv_report_group *group, json_t *waits)
 {
     const struct gv_report_saturation *saturation = group->saturation;
@@ -129,19 +132,20 @@ static void add_saturation(json_t *findings, const struct gv_report_overview *ov
         (struct gv_finding){
             .severity = GV_SEVERITY_WARNING,
             .id = GV_FINDING_SATURATION,
-            .subject = json_string(key),
+            .subject = key,
             .title =
-                json_sprintf("%s is saturated: %s",
-                             strncmp(key, "regular::", 9) == 0 && model[0] != '\0' ? model : key,
-                             saturation->summary),
-            .evidence = json_sprintf("%s%s", saturation->evidence, longest),
-            .culprit = worker[0] != '\0' ? json_sprintf("Worker %s.", worker) : who_waits(sum),
-            .remedy = remedy_of(overview, group, sum),
+                gv_report_print(findings->memory, "%s is saturated: %s",
+                                strncmp(key, "regular::", 9) == 0 && model[0] != '\0' ? model : key,
+                                saturation->summary),
+            .evidence = gv_report_print(findings->memory, "%s%s", saturation->evidence, longest),
+            .culprit = worker[0] != '\0' ? gv_report_print(findings->memory, "Worker %s.", worker)
+                                         : who_waits(findings->memory, sum),
+            .remedy = remedy_of(findings->memory, overview, group, sum),
             .since_ms = gv_known_count(saturation->since_ms)});
     json_decref(sum);
 }
 
-static void add_long_waits(json_t *findings, const char *model, json_t *by_place)
+static void add_long_waits(struct gv_findings *findings, const char *model, json_t *by_place)
 {
     const char *with = model[0] != '\0' ? " for " : "";
     for (const struct place *place = places; place < places + GV_WAIT_PLACE_COUNT; place++) {
@@ -149,22 +153,23 @@ static void add_long_waits(json_t *findings, const char *model, json_t *by_place
         if (place->phrase == NULL || gv_tally_get(tally, "longest_ms") < place->long_ms) {
             continue;
         }
-        json_t *title = json_sprintf("Requests%s%s wait %s", with, model, place->phrase);
+        const char *title =
+            gv_report_print(findings->memory, "Requests%s%s wait %s", with, model, place->phrase);
         gv_findings_add(findings,
                         (struct gv_finding){
                             .severity = GV_SEVERITY_WARNING,
                             .id = GV_FINDING_WAITS,
-                            .subject = json_incref(title),
                             .title = title,
-                            .evidence = json_sprintf("The oldest of %.0f has waited for %.0f s.",
-                                                     gv_tally_get(tally, "count"),
-                                                     gv_tally_get(tally, "longest_ms") / 1000),
-                            .culprit = who_waits(tally),
-                            .remedy = json_string(place->remedy)});
+                            .evidence = gv_report_print(findings->memory,
+                                                        "The oldest of %.0f has waited for %.0f s.",
+                                                        gv_tally_get(tally, "count"),
+                                                        gv_tally_get(tally, "longest_ms") / 1000),
+                            .culprit = who_waits(findings->memory, tally),
+                            .remedy = place->remedy});
     }
 }
 
-void gv_findings_of_waits(json_t *findings, const struct gv_report_overview *overview,
+void gv_findings_of_waits(struct gv_findings *findings, const struct gv_report_overview *overview,
                           json_t *waits)
 {
     json_t *unexplained = json_copy(waits);

@@ -12,52 +12,54 @@
 /* Of a small sender's prompt tokens. One compaction among a few turns stays below it. */
 #define CROWD_SHARE 0.5
 
-static json_t *evidence_of(const struct gv_report_prefill_sums *sums)
+static const char *evidence_of(struct gv_report_memory *memory,
+                               const struct gv_report_prefill_sums *sums)
 {
     char cached[64];
     double prompt = (double)sums->prompt_tokens;
     (void)snprintf(cached, sizeof cached, "%.0f%% of its prompt tokens are cached.",
                    prompt > 0 ? 100 * (double)sums->cached_tokens / prompt : 0);
-    return gv_findings_sentence(sums->finding, cached);
+    return gv_findings_sentence(memory, sums->finding, cached);
 }
 
 /* "Sent by tenant a, client b, address c." */
-static json_t *culprit_of(const struct gv_report_prefill_sender *sender)
+static const char *culprit_of(struct gv_report_memory *memory,
+                              const struct gv_report_prefill_sender *sender)
 {
     static const char *const traits[] = {"tenant", "key", "client", "address"};
     const char *const values[] = {sender->tenant, sender->key, sender->client, sender->address};
-    json_t *text = NULL;
+    struct gv_report_line_list known = {};
     for (size_t i = 0; i < sizeof traits / sizeof traits[0]; i++) {
-        const char *value = values[i];
-        if (value[0] != '\0') {
-            json_t *longer = text == NULL
-                                 ? json_sprintf("Sent by %s %s.", traits[i], value)
-                                 : json_sprintf("%.*s, %s %s.", (int)json_string_length(text) - 1,
-                                                json_string_value(text), traits[i], value);
-            json_decref(text);
-            text = longer;
+        if (values[i][0] != '\0') {
+            gv_report_add_line(memory, &known,
+                               gv_report_print(memory, "%s %s", traits[i], values[i]));
         }
     }
-    return text;
+    return known.count > 0
+               ? gv_report_print(memory, "Sent by %s.", gv_report_join(memory, &known, SIZE_MAX))
+               : nullptr;
 }
 
-static void judge_sender(json_t *findings, const struct gv_report_prefill_sender *sender)
+static void judge_sender(struct gv_findings *findings,
+                         const struct gv_report_prefill_sender *sender)
 {
     const char *name = sender->name;
     const char *model = sender->model;
     if (!sender->is_wasteful) {
         return;
     }
-    gv_findings_add(findings, (struct gv_finding){
-                                  .severity = GV_SEVERITY_WARNING,
-                                  .id = GV_FINDING_WASTE,
-                                  .subject = json_sprintf("%s wastes prefill of %s", name, model),
-                                  .title = json_sprintf("%s wastes %.0f%% of the prefill of %s",
-                                                        name, 100 * sender->waste_share, model),
-                                  .evidence = evidence_of(&sender->sums),
-                                  .culprit = culprit_of(sender),
-                                  .remedy = gv_findings_sentence(
-                                      sender->sums.advice, "`vinectl cache` lists all senders.")});
+    gv_findings_add(
+        findings,
+        (struct gv_finding){
+            .severity = GV_SEVERITY_WARNING,
+            .id = GV_FINDING_WASTE,
+            .subject = gv_report_print(findings->memory, "%s wastes prefill of %s", name, model),
+            .title = gv_report_print(findings->memory, "%s wastes %.0f%% of the prefill of %s",
+                                     name, 100 * sender->waste_share, model),
+            .evidence = evidence_of(findings->memory, &sender->sums),
+            .culprit = culprit_of(findings->memory, sender),
+            .remedy = gv_findings_sentence(findings->memory, sender->sums.advice,
+                                           "`vinectl cache` lists all senders.")});
 }
 
 static double changed_tokens(const struct gv_report_prefill_sums *sums)
@@ -103,7 +105,7 @@ static struct crowd gather_crowd(const struct gv_report_prefill_model *model,
 }
 
 /* One faulty program that many people use. */
-static void judge_crowd(json_t *findings, const struct gv_report_prefill_model *row,
+static void judge_crowd(struct gv_findings *findings, const struct gv_report_prefill_model *row,
                         const struct gv_report_prefill_sender_list *senders)
 {
     const char *model = row->model;
@@ -118,21 +120,24 @@ static void judge_crowd(json_t *findings, const struct gv_report_prefill_model *
             (struct gv_finding){
                 .severity = GV_SEVERITY_WARNING,
                 .id = GV_FINDING_WASTE,
-                .subject = json_sprintf("Several senders waste prefill of %s", model),
-                .title = json_sprintf("Several senders together waste %.0f%% of the prefill of %s",
-                                      100 * share, model),
-                .evidence = gv_findings_sentence(crowd.worst->finding, ""),
-                .culprit = json_sprintf(
-                    "Sent by %s%s%s.", gv_tally_leaders(crowd.names, crowd.tokens).text,
-                    clients.text[0] != '\0' ? ", with client " : "", clients.text),
-                .remedy = gv_findings_sentence(crowd.worst->advice,
+                .subject =
+                    gv_report_print(findings->memory, "Several senders waste prefill of %s", model),
+                .title = gv_report_print(
+                    findings->memory, "Several senders together waste %.0f%% of the prefill of %s",
+                    100 * share, model),
+                .evidence = gv_findings_sentence(findings->memory, crowd.worst->finding, ""),
+                .culprit =
+                    gv_report_print(findings->memory, "Sent by %s%s%s.",
+                                    gv_tally_leaders(crowd.names, crowd.tokens).text,
+                                    clients.text[0] != '\0' ? ", with client " : "", clients.text),
+                .remedy = gv_findings_sentence(findings->memory, crowd.worst->advice,
                                                "`vinectl cache` lists all senders.")});
     }
     json_decref(crowd.clients);
     json_decref(crowd.names);
 }
 
-static void judge_model(json_t *findings, const struct gv_report_prefill_model *row)
+static void judge_model(struct gv_findings *findings, const struct gv_report_prefill_model *row)
 {
     const char *cause = gv_or_empty(row->sums.cause);
     const char *model = row->model;
@@ -142,21 +147,22 @@ static void judge_model(json_t *findings, const struct gv_report_prefill_model *
         (strcmp(cause, "unexplained") != 0 && strcmp(cause, "evicted") != 0)) {
         return;
     }
-    gv_findings_add(
-        findings,
-        (struct gv_finding){
-            .severity = tokens > MISSED_SHARE * (double)row->sums.prompt_tokens
-                            ? GV_SEVERITY_WARNING
-                            : GV_SEVERITY_NOTICE,
-            .id = GV_FINDING_MISSES,
-            .subject = json_sprintf("%s misses its caches", model),
-            .title = json_sprintf("%.0f%% of the prefill of %s repeats earlier work",
-                                  100 * tokens / computed, model),
-            .evidence = evidence_of(&row->sums),
-            .remedy = gv_findings_sentence(row->sums.advice, "`vinectl cache` has the figures.")});
+    gv_findings_add(findings,
+                    (struct gv_finding){
+                        .severity = tokens > MISSED_SHARE * (double)row->sums.prompt_tokens
+                                        ? GV_SEVERITY_WARNING
+                                        : GV_SEVERITY_NOTICE,
+                        .id = GV_FINDING_MISSES,
+                        .subject = gv_report_print(findings->memory, "%s misses its caches", model),
+                        .title = gv_report_print(findings->memory,
+                                                 "%.0f%% of the prefill of %s repeats earlier work",
+                                                 100 * tokens / computed, model),
+                        .evidence = evidence_of(findings->memory, &row->sums),
+                        .remedy = gv_findings_sentence(findings->memory, row->sums.advice,
+                                                       "`vinectl cache` has the figures.")});
 }
 
-void gv_findings_of_prefill(json_t *findings, const struct gv_report_prefill *prefill)
+void gv_findings_of_prefill(struct gv_findings *findings, const struct gv_report_prefill *prefill)
 {
     GV_EACH (sender, prefill->senders) {
         judge_sender(findings, sender);

@@ -4,78 +4,48 @@
  */
 #include "vinectl/commands/diff.h"
 
+#include "vinectl/columns.h"
 #include "vinectl/commands/differences.h"
-#include "vinectl/table.h"
 #include "vinectl/visible.h"
-
-#include <stdio.h>
-#include <string.h>
 
 #define ROUNDS   5
 #define PAUSE_MS 200
 
-/* Equal digests, with --deep also of the live entries. */
-static bool is_same_state(const struct answer *a, const struct answer *b)
-{
-    return strcmp(text_of(a->json, "digest"), text_of(b->json, "digest")) == 0 &&
-           strcmp(text_of(a->json, "deep"), text_of(b->json, "deep")) == 0;
-}
-
-static size_t count_groups(const struct answers *answers)
-{
-    size_t groups = 0;
-    for (size_t i = 0; i < answers->count; i++) {
-        bool is_new = answers->items[i].json != NULL;
-        for (size_t before = 0; is_new && before < i; before++) {
-            is_new = answers->items[before].json == NULL ||
-                     !is_same_state(&answers->items[i], &answers->items[before]);
-        }
-        groups += is_new;
-    }
-    return groups;
-}
-
-size_t diff_ask(const struct context *context, struct answers *answers)
+size_t diff_ask(const struct context *context, struct answers *answers,
+                struct gv_report_node_digest_list *digests)
 {
     const char *path = context->deep ? "/grapevine/v1/digest?deep=1" : "/grapevine/v1/digest";
     for (int round = 1;; round++) {
+        json_t *states = gv_differences_open(scratch); /* with --deep also of the live entries */
+        *digests = (struct gv_report_node_digest_list){};
         ask_each(context, (struct question){.path = path}, answers);
-        size_t groups = count_groups(answers);
-        if (groups <= 1 || round == ROUNDS) {
-            return groups;
+        GV_EACH (answer, *answers) {
+            struct gv_report_digest told = DECODE(digest, answer->json);
+            struct gv_report_node_digest item = {
+                .node = answer->node, .status = answer->status, .deep = told.deep};
+            if (answer->json != nullptr) {
+                item.digest = told.digest;
+                gv_differences_add_text(
+                    states, gv_report_print(scratch, "%s %s", told.digest, gv_or_empty(told.deep)));
+            }
+            GV_REPORT_APPEND(scratch, digests, &item);
+        }
+        if (json_object_size(states) <= 1 || round == ROUNDS) {
+            return json_object_size(states);
         }
         pause_ms(PAUSE_MS);
     }
 }
 
-static json_t *digests_json(const struct answers *answers)
+static void print_digests(const struct context *context,
+                          const struct gv_report_node_digest_list *digests)
 {
-    json_t *list = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        const struct answer *answer = &answers->items[i];
-        json_t *item = json_pack("{s:s, s:s}", "node", answer->node, "status", answer->status);
-        json_object_set(item, "digest",
-                        answer->json != NULL ? json_object_get(answer->json, "digest") : NULL);
-        if (json_object_get(answer->json, "deep") != NULL) {
-            json_object_set(item, "deep", json_object_get(answer->json, "deep"));
-        }
-        json_array_append_new(list, item);
-    }
-    return list;
-}
-
-static void print_digests(const struct context *context, const json_t *digests)
-{
-    static const char *const names[] = {"NODE", "STATUS", "DIGEST", "TRIES", NULL};
-    static const char *const members[] = {"node", "status", "digest", "deep"};
     static const char *const optional[] = {"STATUS", NULL};
     struct table table;
-    table_init(&table, names);
+    COLUMNS_INIT(&table, node_digest, nullptr);
     table.optional = optional;
-    for (size_t i = 0; i < json_array_size(digests); i++) {
-        for (size_t k = 0; k < sizeof members / sizeof members[0]; k++) {
-            table_text(&table, text_of(json_array_get(digests, i), members[k]));
-        }
+    GV_EACH (item, *digests) {
+        COLUMNS_ADD(&table, node_digest, item);
     }
     table_print(&table, context->headers);
     table_deinit(&table);
@@ -100,34 +70,27 @@ static void print_verdict(const struct answers *answers, size_t groups, size_t f
 enum outcome diff_command(const struct context *context)
 {
     struct answers answers;
-    struct gv_differences differences;
     enum outcome outcome = OUTCOME_OK;
     if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    json_t *nodes = differences_survey(context, &answers, false);
-    gv_differences_init(&differences, nodes);
-    json_decref(nodes);
-    differences_add_listings(&differences, context, &answers);
-    size_t groups = diff_ask(context, &answers);
-    json_t *digests = digests_json(&answers);
-    if (groups > 1) {
-        differences_add_state(&differences, context, &answers);
+    struct gv_report_surveyed_node_list nodes = differences_survey(context, &answers, false);
+    struct gv_report_comparison found = {.differences = gv_differences_find(scratch, &nodes)};
+    size_t fault_count = gv_differences_fault_count(&found.differences);
+    differences_add_listings(&found.differences, context, &answers);
+    found.groups = diff_ask(context, &answers, &found.nodes);
+    found.agree = found.groups == 1 && fault_count == 0;
+    if (found.groups > 1) {
+        differences_add_state(&found.differences, context, &answers);
     }
-    bool agree = groups == 1 && differences.fault_count == 0;
     if (context->json) {
-        json_t *json =
-            json_pack("{s:b, s:i, s:O}", "agree", agree, "groups", (int)groups, "nodes", digests);
-        differences_to_json(&differences, json);
-        print_verdict_json(&answers, json);
+        print_verdict_json(&answers, GV_REPORT_ENCODE(scratch, comparison, &found));
     } else {
-        print_digests(context, digests);
-        differences_print_table(&differences, context);
-        print_verdict(&answers, groups, differences.fault_count);
+        print_digests(context, &found.nodes);
+        differences_print_table(&found.differences, context);
+        print_verdict(&answers, found.groups, fault_count);
     }
-    outcome = answers_outcome(&answers, agree);
-    json_decref(digests);
-    gv_differences_deinit(&differences);
+    outcome = answers_outcome(&answers, found.agree);
     answers_deinit(&answers);
     return outcome;
 }

@@ -3,6 +3,7 @@
  *
  * src/admin/doctor/ has the checks that nodes make.
  */
+#include "grapevine/diagnosis/links.h"
 #include "vinectl/commands/differences.h"
 #include "vinectl/commands/doctor_report.h"
 #include "vinectl/visible.h"
@@ -17,11 +18,9 @@
 static void add(struct doctor_report *report, enum gv_finding_id id, const char *subject,
                 const char *detail)
 {
-    json_t *item = gv_observation_new(id, subject, detail);
-    if (item != NULL) {
-        doctor_report_add(report, item, NULL);
-    }
-    json_decref(item);
+    struct gv_report_observation seen = gv_observation(scratch, id, subject, detail);
+    doctor_report_add(report,
+                      gv_report_keep(scratch, GV_REPORT_ENCODE(scratch, observation, &seen)), NULL);
 }
 
 static void add_all(struct doctor_report *report, const json_t *answer, const char *node)
@@ -37,20 +36,18 @@ static void add_all(struct doctor_report *report, const json_t *answer, const ch
 static void compare_nodes(struct doctor_report *report, const struct context *context,
                           struct answers *answers)
 {
-    json_t *nodes = differences_survey(context, answers, true);
-    struct gv_judge judge;
-    gv_judge_init(&judge, json_object(), nodes);
-    for (size_t i = 0; i < answers->count; i++) {
-        const struct answer *answer = &answers->items[i];
-        if (item_with(json_object_get(answer->json, "mesh"), "alarms", "alarm", "alone") != NULL) {
-            add(report, GV_FINDING_ALONE, answer->node, "no seed has taken it in");
+    struct gv_report_surveyed_node_list nodes = differences_survey(context, answers, true);
+    struct gv_findings findings = {.memory = scratch};
+    (void)gv_judge_nodes(&findings, &nodes);
+    GV_EACH (node, nodes) {
+        if (gv_links_is_alone(node)) {
+            add(report, GV_FINDING_ALONE, node->node.name, "no seed has taken it in");
         }
     }
-    for (size_t i = 0; i < json_array_size(judge.observations); i++) {
-        doctor_report_add(report, json_array_get(judge.observations, i), NULL);
+    GV_EACH (seen, findings.observations) {
+        doctor_report_add(
+            report, gv_report_keep(scratch, GV_REPORT_ENCODE(scratch, observation, seen)), NULL);
     }
-    gv_judge_deinit(&judge);
-    json_decref(nodes);
 }
 
 /* Returns a node that can try the engines, if possible that of the endpoint. NULL: there is none.

@@ -18,40 +18,42 @@
 static const struct question list_nodes = {.path = "/grapevine/v1/nodes"};
 
 /* The status of `name` in a node's list; "": it is not listed. */
-static const char *status_in(const struct answer *answer, const char *name)
+static const char *status_in(const struct gv_report_nodes *list, const char *name)
 {
-    return text_of(answer_member(answer, name), "status");
+    const struct gv_report_member *member = GV_REPORT_FIND(list->nodes, name, name);
+    return member != nullptr ? member->status : "";
 }
 
 /* A node that sees `name` running, or NULL. One that is only cut off lists itself as alive. */
-static const struct answer *find_witness(const struct answers *answers, const char *name)
+static const struct gv_report_nodes *find_witness(const struct gv_report_nodes_list *lists,
+                                                  const char *name)
 {
-    for (size_t i = 0; i < answers->count; i++) {
-        const char *status = status_in(&answers->items[i], name);
+    GV_EACH (list, *lists) {
+        const char *status = status_in(list, name);
         if (strcmp(status, "alive") == 0 || strcmp(status, "suspect") == 0) {
-            return &answers->items[i];
+            return list;
         }
     }
     return NULL;
 }
 
 /* false: a message was printed. */
-static bool may_forget(const struct answers *answers, const char *name)
+static bool may_forget(const struct gv_report_nodes_list *lists, const char *name)
 {
-    const struct answer *witness = find_witness(answers, name);
+    const struct gv_report_nodes *witness = find_witness(lists, name);
     if (witness != NULL) {
         print_error("cannot forget %s: it is %s, says %s; stop it, or wait until it is dead", name,
                     status_in(witness, name), witness->node);
         return false;
     }
     bool is_listed = false;
-    for (size_t i = 0; i < answers->count; i++) {
-        is_listed = is_listed || status_in(&answers->items[i], name)[0] != '\0';
+    GV_EACH (list, *lists) {
+        is_listed = is_listed || status_in(list, name)[0] != '\0';
     }
     if (!is_listed) {
         print_error("cannot forget %.100s: none of the %zu nodes that responded lists it; see "
                     "vinectl nodes",
-                    name, answers->answered);
+                    name, lists->count);
     }
     return is_listed;
 }
@@ -85,11 +87,10 @@ static void ask_to_forget(const struct context *context, struct answers *answers
     }
 }
 
-static bool lists_any(const struct answer *answer, const json_t *names)
+static bool lists_any(const struct gv_report_nodes *list, const json_t *names)
 {
-    const json_t *members = json_object_get(answer->json, "nodes");
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        if (json_object_get(names, text_of(json_array_get(members, i), "name")) != NULL) {
+    GV_EACH (member, list->nodes) {
+        if (json_object_get(names, member->name) != NULL) {
             return true;
         }
     }
@@ -103,9 +104,10 @@ static size_t await_forgotten(const struct context *context, struct answers *ans
     uint64_t until_ms = gv_clock_us() / 1000 + context->timeout_ms;
     for (;;) {
         size_t listing = 0;
+        gv_report_memory_clear(scratch);
         ask_each(context, list_nodes, answers);
-        for (size_t i = 0; i < answers->count; i++) {
-            listing += lists_any(&answers->items[i], names);
+        GV_EACH (answer, *answers) {
+            listing += lists_any(&DECODE(nodes, answer->json), names);
         }
         if (listing == 0 || gv_clock_us() / 1000 >= until_ms) {
             return listing;
@@ -117,44 +119,47 @@ static size_t await_forgotten(const struct context *context, struct answers *ans
 /* `names` is an object with a member for each node that is to be forgotten. */
 static enum outcome forget(const struct context *context, struct answers *answers, json_t *names)
 {
-    json_t *list = json_array();
     const char *name;
     json_t *unused;
     leave_out(answers, names);
     json_object_foreach(names, name, unused)
     {
         ask_to_forget(context, answers, name);
-        json_array_append_new(list, json_string(name));
     }
     size_t listing = await_forgotten(context, answers, names);
     ask_complain_of_all(answers);
     size_t done = answers->answered - listing;
-    struct gv_json_list shown = gv_json_join(list, NAMES_SHOWN);
+    struct gv_report_forgotten_nodes result = {.name =
+                                                   json_object_iter_key(json_object_iter(names)),
+                                               .forgotten_by = done,
+                                               .listed_by = listing};
+    json_object_foreach(names, name, unused)
+    {
+        gv_report_add_line(scratch, &result.names, name);
+    }
+    const char *shown = gv_report_join(scratch, &result.names, NAMES_SHOWN);
     if (context->json) {
-        print_verdict_json(answers,
-                           json_pack("{s:O*, s:O, s:I, s:I}", "name", json_array_get(list, 0),
-                                     "names", list, "forgotten_by", (json_int_t)done, "listed_by",
-                                     (json_int_t)listing));
-    } else if (json_array_size(list) == 0) {
+        print_verdict_json(answers, GV_REPORT_ENCODE(scratch, forgotten_nodes, &result));
+    } else if (result.names.count == 0) {
         print_verdict_line(answers, "%s: no node is gone",
                            answers->silent > 0 ? "PARTIAL" : "done");
     } else if (listing > 0) {
         print_verdict_line(answers, "DEGRADED: %zu nodes still list %s; has it come back?", listing,
-                           shown.text);
+                           shown);
     } else {
         print_verdict_line(answers, "%s: %zu of %zu nodes have forgotten %s",
                            answers->silent > 0 ? "PARTIAL" : "done", done, done + answers->silent,
-                           shown.text);
+                           shown);
     }
-    json_decref(list);
     return answers_outcome(answers, listing == 0);
 }
 
 /* false: a message was printed, and none is to be forgotten. */
 static bool choose(const struct context *context, const struct answers *answers, json_t *names)
 {
+    struct gv_report_nodes_list lists = answers_members(answers);
     for (int i = 1; i < context->arg_count; i++) {
-        if (!may_forget(answers, context->args[i])) {
+        if (!may_forget(&lists, context->args[i])) {
             return false;
         }
         json_object_set_new(names, context->args[i], json_true());
@@ -162,7 +167,7 @@ static bool choose(const struct context *context, const struct answers *answers,
     for (size_t i = 0; context->gone && i < answers->count; i++) {
         const struct answer *member = &answers->items[i];
         bool is_gone = member_has_status(member, "dead") || member_has_status(member, "left");
-        if (is_gone && find_witness(answers, member->node) == NULL) {
+        if (is_gone && find_witness(&lists, member->node) == NULL) {
             json_object_set_new(names, member->node, json_true());
         }
     }

@@ -6,6 +6,7 @@
  * offset of a clock is its difference to the median of all nodes' clocks; it is as exact as the
  * nodes' response times are equal.
  */
+#include "grapevine/mesh/view.h"
 #include "vinectl/ask.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
@@ -19,10 +20,22 @@
 #define INTERVAL_MS    1000
 #define CLOCK_BOUND_MS 30000 /* stamps are refused from 60 s on */
 
+/* The status has the counters by name. As members, the compiler checks the names. */
+struct counters {
+#define MEMBER(name, text) uint64_t name;
+    GV_GOSSIP_COUNTER_LIST(MEMBER)
+    GV_MESH_COUNTER_LIST(MEMBER)
+};
+
 /* Two answers of one node, a second apart. */
 struct sample {
-    const struct answer *first;
-    const struct answer *second;
+    bool is_whole;                  /* both have come */
+    struct gv_report_status status; /* the second */
+    struct counters total;
+    struct counters grown; /* since the first */
+    double seconds;
+    double offset_ms; /* of its clock */
+    uint64_t queued_bytes;
 };
 
 struct problems {
@@ -31,37 +44,31 @@ struct problems {
     size_t overflowing; /* nodes whose queues overflowed in the last second */
 };
 
-static uint64_t counter(const struct answer *answer, const char *name)
+static uint64_t growth(uint64_t before, uint64_t after)
 {
-    return number_of(json_object_get(answer->json, "counters"), name);
+    return after > before ? after - before : 0;
 }
 
-static double rate(const struct sample *sample, const char *name)
+static struct sample sample_of(json_t *first, json_t *second)
 {
-    uint64_t before = counter(sample->first, name);
-    uint64_t after = counter(sample->second, name);
-    uint64_t from_ms = number_of(sample->first->json, "wall_ms");
-    uint64_t to_ms = number_of(sample->second->json, "wall_ms");
-    return after < before || to_ms <= from_ms
-               ? 0
-               : (double)(after - before) * 1000 / (double)(to_ms - from_ms);
-}
-
-static bool has_grown(const struct sample *sample, const char *name)
-{
-    return counter(sample->second, name) > counter(sample->first, name);
-}
-
-static uint64_t queued_bytes(const struct answer *answer)
-{
-    uint64_t sum = 0;
-    size_t at;
-    json_t *session;
-    json_array_foreach(json_object_get(answer->json, "sessions"), at, session)
-    {
-        sum += number_of(session, "queued_bytes");
+    struct gv_report_status before = DECODE(status, first);
+    struct sample sample = {.is_whole = first != nullptr && second != nullptr,
+                            .status = DECODE(status, second)};
+    sample.seconds = ((double)sample.status.wall_ms - (double)before.wall_ms) / 1000;
+#define COUNT(name, text)                                                                          \
+    sample.total.name = gv_report_count_of(&sample.status.counters, #name);                        \
+    sample.grown.name = growth(gv_report_count_of(&before.counters, #name), sample.total.name);
+    GV_GOSSIP_COUNTER_LIST(COUNT)
+    GV_MESH_COUNTER_LIST(COUNT)
+    GV_EACH (session, sample.status.sessions) {
+        sample.queued_bytes += session->queued_bytes;
     }
-    return sum;
+    return sample;
+}
+
+static double rate(const struct sample *sample, uint64_t grown)
+{
+    return sample->seconds > 0 ? (double)grown / sample->seconds : 0;
 }
 
 static int by_value(const void *a, const void *b)
@@ -72,26 +79,18 @@ static int by_value(const void *a, const void *b)
 }
 
 /* The median of the clocks of all nodes that answered; 0: none did. */
-static uint64_t median_clock(const struct answers *answers)
+static uint64_t median_clock(const struct sample *samples, size_t sample_count)
 {
-    uint64_t *clocks = calloc(answers->count + 1, sizeof *clocks);
+    uint64_t *clocks = new_array(sample_count, sizeof *clocks);
     size_t count = 0;
-    for (size_t i = 0; clocks != NULL && i < answers->count; i++) {
-        uint64_t wall_ms = number_of(answers->items[i].json, "wall_ms");
-        if (wall_ms > 0) {
-            clocks[count++] = wall_ms;
-        }
+    for (size_t i = 0; i < sample_count; i++) {
+        clocks[count] = samples[i].status.wall_ms;
+        count += clocks[count] > 0;
     }
     qsort(clocks, count, sizeof *clocks, by_value);
-    uint64_t median = count == 0 ? 0 : clocks[count / 2];
+    uint64_t median = clocks[count / 2];
     free(clocks);
     return median;
-}
-
-static double offset_ms(const struct answer *answer, uint64_t median_ms)
-{
-    uint64_t wall_ms = number_of(answer->json, "wall_ms");
-    return wall_ms == 0 ? 0 : (double)wall_ms - (double)median_ms;
 }
 
 static void table_rate(struct table *table, double value)
@@ -101,118 +100,85 @@ static void table_rate(struct table *table, double value)
     table_text(table, text);
 }
 
-/* Columns of -o wide: each is the sum of some counters since the node's start. */
-struct counter_column {
-    const char *column;
-    const char *counters[6];
-};
+/* Each is the sum of some counters since the node's start. */
+static const char *const wide_names[] = {"#RANGES",   "#SNAPSHOTS", "#COMPARED",      "#MENDED",
+                                         "#DOUBTS",   "#REFUTED",   "#DEATHS",        "#NO-ROOM",
+                                         "#NONSENSE", "#FORGED",    "#REFUSED-PEERS", nullptr};
 
-static const struct counter_column counter_columns[] = {
-    {"#RANGES", {"ranges_sent"}},
-    {"#SNAPSHOTS", {"snapshots_sent", "snapshots_received"}},
-    {"#COMPARED", {"comparisons"}},
-    {"#MENDED", {"operations_mended"}},
-    {"#DOUBTS", {"suspicions"}},
-    {"#REFUTED", {"refutations"}},
-    {"#DEATHS", {"deaths"}},
-    {"#NO-ROOM", {"apply_refused", "loads_dropped", "records_refused"}},
-    {"#NONSENSE", {"malformed", "frames_broken", "sessions_silent"}},
-    {"#FORGED", {"forged", "packets_unsealed", "packets_replayed"}},
-    {"#REFUSED-PEERS",
-     {"refused_cluster", "refused_block", "refused_protocol", "refused_key", "refused_clock",
-      "refused_handshake"}},
-};
-#define COUNTER_COLUMN_COUNT (sizeof counter_columns / sizeof counter_columns[0])
-
-static void add_counter_columns(struct table *table, const struct answer *answer)
+static void add_wide_columns(struct table *table, const struct counters *total)
 {
-    for (size_t i = 0; i < COUNTER_COLUMN_COUNT; i++) {
-        uint64_t sum = 0;
-        for (size_t j = 0; j < 6 && counter_columns[i].counters[j] != NULL; j++) {
-            sum += counter(answer, counter_columns[i].counters[j]);
-        }
-        table_number(table, sum);
-    }
+    table_number(table, total->ranges_sent);
+    table_number(table, total->snapshots_sent + total->snapshots_received);
+    table_number(table, total->comparisons);
+    table_number(table, total->operations_mended);
+    table_number(table, total->suspicions);
+    table_number(table, total->refutations);
+    table_number(table, total->deaths);
+    table_number(table, total->apply_refused + total->loads_dropped + total->records_refused);
+    table_number(table, total->malformed + total->frames_broken + total->sessions_silent);
+    table_number(table, total->forged + total->packets_unsealed + total->packets_replayed);
+    table_number(table, total->refused_cluster + total->refused_block + total->refused_protocol +
+                            total->refused_key + total->refused_clock + total->refused_handshake);
 }
 
-/* The alarms of each node, with their meaning. */
-static void print_alarms(const struct answers *answers)
+static void add_row(struct table *table, const char *node, const struct sample *sample, bool wide)
 {
-    for (size_t i = 0; i < answers->count; i++) {
-        const json_t *mesh = json_object_get(answers->items[i].json, "mesh");
-        size_t at;
-        json_t *alarm;
-        json_array_foreach(json_object_get(mesh, "alarms"), at, alarm)
-        {
-            print_line(stdout, "alarm on %s: %s: %s", answers->items[i].node,
-                       text_of(alarm, "alarm"), text_of(alarm, "meaning"));
-        }
-    }
-}
-
-static void add_row(struct table *table, const struct sample *sample, uint64_t median_ms, bool wide)
-{
-    const struct answer *now = sample->second;
-    table_text(table, now->node);
-    if (now->json == NULL || sample->first->json == NULL) {
+    const struct counters *grown = &sample->grown;
+    table_text(table, node);
+    if (!sample->is_whole) {
         for (size_t i = 1; i < table->columns; i++) {
             table_text(table, "?");
         }
         return;
     }
-    table_rate(table, rate(sample, "operations_published"));
-    table_rate(table, rate(sample, "operations_applied"));
-    table_rate(table, rate(sample, "operations_duplicate"));
-    table_rate(table, (rate(sample, "bytes_sent") + rate(sample, "packet_bytes_sent")) / 1024);
-    table_rate(table,
-               (rate(sample, "bytes_received") + rate(sample, "packet_bytes_received")) / 1024);
-    table_rate(table, rate(sample, "packets_sent"));
-    table_bytes(table, queued_bytes(now));
-    table_number(table, counter(now, "queue_overflows") + counter(now, "publish_dropped"));
-    table_number(table, counter(now, "repairs"));
-    table_number(table, counter(now, "refused_stamps"));
-    char text[32];
-    snprintf(text, sizeof text, "%+.1f s", offset_ms(now, median_ms) / 1000);
-    table_text(table, text);
+    table_rate(table, rate(sample, grown->operations_published));
+    table_rate(table, rate(sample, grown->operations_applied));
+    table_rate(table, rate(sample, grown->operations_duplicate));
+    table_rate(table, rate(sample, grown->bytes_sent + grown->packet_bytes_sent) / 1024);
+    table_rate(table, rate(sample, grown->bytes_received + grown->packet_bytes_received) / 1024);
+    table_rate(table, rate(sample, grown->packets_sent));
+    table_bytes(table, sample->queued_bytes);
+    table_number(table, sample->total.queue_overflows + sample->total.publish_dropped);
+    table_number(table, sample->total.repairs);
+    table_number(table, sample->total.refused_stamps);
+    table_text(table, gv_report_print(scratch, "%+.1f s", sample->offset_ms / 1000));
     if (wide) {
-        add_counter_columns(table, now);
+        add_wide_columns(table, &sample->total);
     }
 }
 
-static json_t *row_json(const struct sample *sample, uint64_t median_ms)
+static struct gv_report_node_gossip describe(const struct answer *answer,
+                                             const struct sample *sample)
 {
-    const struct answer *now = sample->second;
-    json_t *json = json_pack("{s:s, s:s, s:b}", "node", now->node, "status", now->status,
-                             "answered", now->json != NULL);
-    if (now->json == NULL || sample->first->json == NULL || json == NULL) {
-        return json;
+#define RATE(name)                                                                                 \
+    {                                                                                              \
+        #name, rate(sample, sample->grown.name)                                                    \
     }
-    static const char *const rates[] = {"operations_published", "operations_applied",
-                                        "operations_duplicate", "bytes_sent",
-                                        "bytes_received",       "packets_sent",
-                                        "packet_bytes_sent",    "packet_bytes_received"};
-    json_t *per_second = json_object();
-    for (size_t i = 0; i < sizeof rates / sizeof rates[0]; i++) {
-        json_object_set_new(per_second, rates[i], json_real(rate(sample, rates[i])));
-    }
-    json_object_set_new(json, "per_second", per_second);
-    json_object_set_new(json, "queued_bytes", json_integer((json_int_t)queued_bytes(now)));
-    json_object_set_new(json, "clock_offset_ms", json_real(offset_ms(now, median_ms)));
-    json_object_set(json, "sessions", json_object_get(now->json, "sessions"));
-    json_object_set(json, "counters", json_object_get(now->json, "counters"));
-    return json;
+    const struct gv_report_named_number rates[] = {
+        RATE(operations_published), RATE(operations_applied),   RATE(operations_duplicate),
+        RATE(bytes_sent),           RATE(bytes_received),       RATE(packets_sent),
+        RATE(packet_bytes_sent),    RATE(packet_bytes_received)};
+    const struct gv_report_gossip_figures figures = {
+        .per_second = {.items = gv_report_copy(scratch, rates, sizeof rates),
+                       .count = sizeof rates / sizeof rates[0]},
+        .queued_bytes = sample->queued_bytes,
+        .clock_offset_ms = sample->offset_ms,
+        .sessions = sample->status.sessions,
+        .counters = sample->status.counters};
+    return (struct gv_report_node_gossip){
+        .node = answer->node,
+        .status = answer->status,
+        .answered = answer->json != nullptr,
+        .figures = sample->is_whole ? GV_REPORT_COPY(scratch, &figures) : nullptr};
 }
 
-static void count_problems(const struct sample *sample, uint64_t median_ms,
-                           struct problems *problems)
+static void count_problems(const struct sample *sample, struct problems *problems)
 {
-    if (sample->first->json == NULL || sample->second->json == NULL) {
-        return;
+    if (sample->is_whole) {
+        problems->clocks += fabs(sample->offset_ms) >= CLOCK_BOUND_MS;
+        problems->refusing += sample->grown.refused_stamps > 0;
+        problems->overflowing += sample->grown.queue_overflows + sample->grown.publish_dropped > 0;
     }
-    problems->clocks += fabs(offset_ms(sample->second, median_ms)) >= CLOCK_BOUND_MS;
-    problems->refusing += has_grown(sample, "refused_stamps");
-    problems->overflowing +=
-        has_grown(sample, "queue_overflows") || has_grown(sample, "publish_dropped");
 }
 
 static enum outcome print_verdict(const struct answers *answers, const struct problems *problems,
@@ -234,47 +200,50 @@ static enum outcome print_verdict(const struct answers *answers, const struct pr
     return answers_outcome(answers, good);
 }
 
-static enum outcome print_comparison(const struct context *context, const struct answer *before,
-                                     const struct answers *after)
+/* There is one of the `samples` for each of the answers. */
+static enum outcome print_samples(const struct context *context, const struct answers *answers,
+                                  struct sample *samples)
 {
-    static const char *const narrow[] = {"NODE",       "#OPS-OUT/s", "#OPS-IN/s",  "#DUP/s",
-                                         "#KiB-OUT/s", "#KiB-IN/s",  "#PACKETS/s", "#QUEUED",
-                                         "#OVERFLOWS", "#REPAIRS",   "#REFUSED",   "#CLOCK"};
-    enum {
-        NARROW = sizeof narrow / sizeof narrow[0]
-    };
-    const char *names[NARROW + COUNTER_COLUMN_COUNT + 1] = {NULL};
-    memcpy(names, narrow, sizeof narrow);
-    for (size_t i = 0; context->wide && i < COUNTER_COLUMN_COUNT; i++) {
-        names[NARROW + i] = counter_columns[i].column;
-    }
-    struct table table;
-    struct problems problems = {.clocks = 0};
-    uint64_t median_ms = median_clock(after);
-    json_t *list = json_array();
-    table_init(&table, names);
+    static const char *const names[] = {
+        "NODE",    "#OPS-OUT/s", "#OPS-IN/s", "#DUP/s",   "#KiB-OUT/s", "#KiB-IN/s", "#PACKETS/s",
+        "#QUEUED", "#OVERFLOWS", "#REPAIRS",  "#REFUSED", "#CLOCK",     nullptr};
     static const char *const optional[] = {"DUP/s",  "PACKETS/s", "KiB-IN/s", "KiB-OUT/s",
                                            "QUEUED", "OPS-IN/s",  NULL};
+    struct table table;
+    table_init(&table, names);
     table.optional = optional;
-    for (size_t i = 0; i < after->count; i++) {
-        const struct answer *now = &after->items[i];
-        struct sample sample = {.first = &before[i], .second = now};
-        if (member_has_status(now, "left")) {
-            continue;
+    for (const char *const *name = wide_names; context->wide && *name != nullptr; name++) {
+        table_add_column(&table, *name);
+    }
+    struct problems problems = {};
+    struct gv_report_node_gossip_list nodes = {};
+    double median_ms = (double)median_clock(samples, answers->count);
+    for (size_t i = 0; i < answers->count; i++) {
+        const struct answer *answer = &answers->items[i];
+        struct sample *sample = &samples[i];
+        sample->offset_ms =
+            sample->status.wall_ms > 0 ? (double)sample->status.wall_ms - median_ms : 0;
+        if (!member_has_status(answer, "left")) {
+            struct gv_report_node_gossip node = describe(answer, sample);
+            GV_REPORT_APPEND(scratch, &nodes, &node);
+            add_row(&table, answer->node, sample, context->wide);
+            count_problems(sample, &problems);
         }
-        add_row(&table, &sample, median_ms, context->wide);
-        json_array_append_new(list, row_json(&sample, median_ms));
-        count_problems(&sample, median_ms, &problems);
     }
     if (context->json) {
-        print_verdict_json(after, json_pack("{s:o}", "nodes", list));
+        print_verdict_json(answers, json_pack("{s:o}", "nodes",
+                                              GV_REPORT_ENCODE_LIST(scratch, node_gossip, &nodes)));
     } else {
         table_print(&table, context->headers);
-        print_alarms(after);
-        json_decref(list);
+        for (size_t i = 0; i < answers->count; i++) {
+            GV_EACH (alarm, samples[i].status.membership.mesh.alarms) {
+                print_line(stdout, "alarm on %s: %s: %s", answers->items[i].node, alarm->alarm,
+                           alarm->meaning);
+            }
+        }
     }
     table_deinit(&table);
-    return print_verdict(after, &problems, context->json);
+    return print_verdict(answers, &problems, context->json);
 }
 
 enum outcome gossip_command(const struct context *context)
@@ -282,19 +251,22 @@ enum outcome gossip_command(const struct context *context)
     const struct question status = {.path = "/grapevine/v1/status"};
     struct answers answers;
     enum outcome outcome = OUTCOME_OK;
-    if (!ask_names(context, &answers, &outcome)) {
+    if (!ask_all(context, status.path, status.body, &answers, &outcome)) {
         return outcome;
     }
-    ask_each(context, status, &answers);
-    struct answers before = {.items = new_array(answers.count, sizeof *before.items),
-                             .count = answers.count};
+    json_t **before = new_array(answers.count, sizeof *before);
+    struct sample *samples = new_array(answers.count, sizeof *samples);
     for (size_t i = 0; i < answers.count; i++) {
-        before.items[i].json = json_incref(answers.items[i].json);
+        before[i] = gv_report_keep(scratch, json_incref(answers.items[i].json));
     }
     pause_ms(INTERVAL_MS);
     ask_each(context, status, &answers);
-    outcome = print_comparison(context, before.items, &answers);
-    answers_deinit(&before);
+    for (size_t i = 0; i < answers.count; i++) {
+        samples[i] = sample_of(before[i], answers.items[i].json);
+    }
+    outcome = print_samples(context, &answers, samples);
+    free(samples);
+    free(before);
     answers_deinit(&answers);
     return outcome;
 }

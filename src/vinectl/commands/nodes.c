@@ -12,74 +12,58 @@
 #include <string.h>
 
 /* How the other nodes see a member: "2 of 2 alive", or "1 of 2 alive; node-c: dead". */
-static void format_other_views(const struct answers *others, const char *name, char *text,
-                               size_t size)
+static const char *describe_other_views(const struct gv_report_nodes_list *others, const char *name)
 {
     size_t asked = 0;
     size_t alive = 0;
     char doubts[160] = "";
-    for (size_t i = 0; i < others->count; i++) {
-        const json_t *nodes = json_object_get(others->items[i].json, "nodes");
-        const char *says = "unknown";
-        size_t at;
-        json_t *node;
-        if (nodes == NULL || strcmp(others->items[i].node, name) == 0) {
+    GV_EACH (other, *others) {
+        if (strcmp(other->node, name) == 0) {
             continue;
         }
-        json_array_foreach(nodes, at, node)
-        {
-            if (strcmp(text_of(node, "name"), name) == 0) {
-                says = text_of(node, "status");
-            }
-        }
+        const struct gv_report_member *member = GV_REPORT_FIND(other->nodes, name, name);
+        const char *says = member != nullptr ? member->status : "unknown";
         asked += 1;
         alive += strcmp(says, "alive") == 0;
         size_t len = strlen(doubts);
         if (strcmp(says, "alive") != 0) {
-            snprintf(doubts + len, sizeof doubts - len, "; %s: %s", others->items[i].node, says);
+            snprintf(doubts + len, sizeof doubts - len, "; %s: %s", other->node, says);
         }
     }
-    snprintf(text, size, "%zu of %zu alive%s", alive, asked, doubts);
+    return gv_report_print(scratch, "%zu of %zu alive%s", alive, asked, doubts);
 }
 
-static void add_wide_columns(struct table *table, const json_t *node, const struct answers *others)
+static void add_wide_columns(struct table *table, const struct gv_report_member *node,
+                             const struct gv_report_nodes_list *others)
 {
-    char text[220];
-    bool self = flag_of(node, "self");
-    const json_t *age = json_object_get(node, "last_contact_age_ms");
-    snprintf(text, sizeof text, "%.1f s", (double)json_integer_value(age) / 1000);
-    table_text(table, self || age == NULL ? "-" : text);
-    table_number(table, number_of(node, "applied"));
-    table_number(table, number_of(node, "missing"));
-    const json_t *offset = json_object_get(node, "clock_offset_ms");
-    snprintf(text, sizeof text, "%+.1f s", (double)json_integer_value(offset) / 1000);
-    table_text(table, self || offset == NULL ? "-" : text);
-    snprintf(text, sizeof text, "%016" PRIx64, number_of(node, "boot_id"));
-    table_text(table, text);
-    format_other_views(others, text_of(node, "name"), text, sizeof text);
-    table_text(table, text);
+    struct gv_maybe_count age_ms = node->last_contact_age_ms;
+    struct gv_maybe_integer offset_ms = node->clock_offset_ms;
+    table_text(table, node->self || !age_ms.is_known
+                          ? "-"
+                          : gv_report_print(scratch, "%.1f s", (double)age_ms.value / 1000));
+    table_number(table, node->applied);
+    table_number(table, node->missing);
+    table_text(table, node->self || !offset_ms.is_known
+                          ? "-"
+                          : gv_report_print(scratch, "%+.1f s", (double)offset_ms.value / 1000));
+    table_text(table, gv_report_print(scratch, "%016" PRIx64, node->boot_id));
+    table_text(table, describe_other_views(others, node->name));
 }
 
-static void add_row(struct table *table, const json_t *node)
+static void add_row(struct table *table, const struct gv_report_member *node)
 {
-    bool self = flag_of(node, "self");
-    char name[80];
-    char rtt[32] = "-";
-    snprintf(name, sizeof name, "%s%s", text_of(node, "name"), self ? " *" : "");
-    if (number_of(node, "rtt_us") > 0) {
-        snprintf(rtt, sizeof rtt, "%.1f ms", (double)number_of(node, "rtt_us") / 1000);
-    }
-    table_text(table, name);
-    table_text(table, text_of(node, "status"));
-    bool is_dead =
-        strcmp(text_of(node, "status"), "dead") == 0; /* its record is what it said last */
-    table_text(table, flag_of(node, "ready") && !is_dead ? "yes" : "no");
-    table_text(table, self ? "-" : flag_of(node, "connected") ? "open" : "none");
-    table_text(table, self ? "-" : rtt);
-    table_number(table, number_of(node, "incarnation"));
-    table_text(table, text_of(node, "version"));
-    table_text(table, text_of(node, "address"));
-    table_text(table, text_of(node, "http_url"));
+    bool is_dead = gv_text_is(node->status, "dead"); /* its record is what it said last */
+    table_text(table, gv_report_print(scratch, "%s%s", node->name, node->self ? " *" : ""));
+    table_text(table, node->status);
+    table_text(table, node->ready && !is_dead ? "yes" : "no");
+    table_text(table, node->self ? "-" : node->connected ? "open" : "none");
+    table_text(table, node->self || node->rtt_us == 0
+                          ? "-"
+                          : gv_report_print(scratch, "%.1f ms", (double)node->rtt_us / 1000));
+    table_number(table, node->incarnation);
+    table_text(table, node->version);
+    table_text(table, node->address);
+    table_text(table, node->http_url);
 }
 
 struct counts {
@@ -93,7 +77,7 @@ struct counts {
  * some, and keeps to that until the cluster has shrunk to this size. */
 #define ALL_IN_SESSION 24
 
-static void print_verdict(const json_t *json, const struct answers *others,
+static void print_verdict(const char *node, const struct answers *others,
                           const struct counts *counts, bool is_good)
 {
     const char *word = is_good ? verdict_word(others) : "DEGRADED";
@@ -103,11 +87,10 @@ static void print_verdict(const json_t *json, const struct answers *others,
     }
     if (counts->expected <= ALL_IN_SESSION) {
         print_verdict_line(others, "%s: %zu of %zu nodes alive and connected, seen from %s%s", word,
-                           counts->connected, counts->expected, text_of(json, "node"), clocks);
+                           counts->connected, counts->expected, node, clocks);
     } else {
         print_verdict_line(others, "%s: %zu of %zu nodes alive, %zu in session with %s%s", word,
-                           counts->alive, counts->expected, counts->connected - 1,
-                           text_of(json, "node"), clocks);
+                           counts->alive, counts->expected, counts->connected - 1, node, clocks);
     }
 }
 
@@ -138,32 +121,31 @@ enum outcome nodes_command(const struct context *context)
     static const char *const optional[] = {"INCARNATION", "MESH", "RTT", "HTTP", NULL};
     table.optional = optional;
     struct counts counts = {.expected = 0};
-    size_t at;
-    json_t *node;
-    json_array_foreach(json_object_get(json, "nodes"), at, node)
-    {
+    struct gv_report_nodes listing = DECODE(nodes, json);
+    struct gv_report_nodes_list other_lists = answers_members(&others);
+    GV_EACH (node, listing.nodes) {
         add_row(&table, node);
         if (context->wide) {
-            add_wide_columns(&table, node, &others);
+            add_wide_columns(&table, node, &other_lists);
         }
-        bool is_alive = strcmp(text_of(node, "status"), "alive") == 0;
-        counts.expected += strcmp(text_of(node, "status"), "left") != 0;
-        counts.wrong_clocks += flag_of(node, "clock_off");
+        bool is_alive = gv_text_is(node->status, "alive");
+        counts.expected += !gv_text_is(node->status, "left");
+        counts.wrong_clocks += node->clock_off.value;
         counts.alive += is_alive;
-        counts.connected += is_alive && (flag_of(node, "self") || flag_of(node, "connected"));
+        counts.connected += is_alive && (node->self || node->connected);
     }
     size_t reached = counts.expected <= ALL_IN_SESSION ? counts.connected : counts.alive;
     bool is_good = reached == counts.expected && counts.wrong_clocks == 0;
     outcome = answers_outcome(&others, is_good);
     struct selection selection = context->selection;
     selection.sort = selection.sort == NULL && !context->json ? "NODE" : selection.sort;
-    if (!selection_apply(&selection, &table, json_object_get(json, "nodes"))) {
+    if (!selection_apply(&selection, &table, json_object_get(json, GV_REPORT_NAME(nodes, nodes)))) {
         outcome = OUTCOME_USAGE;
     } else if (context->json) {
         print_json(json_incref(json));
     } else {
         table_print(&table, context->headers);
-        print_verdict(json, &others, &counts, is_good);
+        print_verdict(listing.node, &others, &counts, is_good);
     }
     answers_deinit(&others);
     table_deinit(&table);

@@ -12,59 +12,37 @@
 #include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 
+#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define MATRIX_MAX 32 /* nodes; with more only the findings are printed */
 #define CORNER     "SAYS \\ OF"
 
-/* All nodes that occur in an answer, in the order of the answers. */
-struct names {
-    const char **items; /* owned array; texts of the answers */
-    size_t count;
-};
-
-static void add_name(struct names *names, const char *name)
-{
-    for (size_t i = 0; i < names->count; i++) {
-        if (strcmp(names->items[i], name) == 0) {
-            return;
-        }
-    }
-    const char **items = realloc(names->items, (names->count + 1) * sizeof *items);
-    if (items == NULL) {
-        fputs("vinectl: out of memory\n", stderr);
-        exit(1);
-    }
-    names->items = items;
-    names->items[names->count++] = name;
-}
-
 /* "open": alive with a session; "alive": without one; else "suspect", "dead", "left", "unknown" or
  * "self". */
-static const char *state_name(const json_t *node)
+static const char *state_name(const struct gv_report_member *node)
 {
     if (node == NULL) {
         return "unknown";
     }
-    if (flag_of(node, "self")) {
-        return "self";
-    }
-    return strcmp(text_of(node, "status"), "alive") != 0 ? text_of(node, "status")
-           : flag_of(node, "connected")                  ? "open"
-                                                         : "alive";
+    return node->self                           ? "self"
+           : !gv_text_is(node->status, "alive") ? node->status
+           : node->connected                    ? "open"
+                                                : "alive";
 }
 
 /* The state, or what does not pass on the link. */
-static const char *cell_text(const json_t *node)
+static const char *cell_text(const struct gv_report_member *node)
 {
-    const json_t *link = json_object_get(node, "link");
-    bool lacks_udp = gv_json_is(link, "udp", "failing");
-    return gv_json_is(link, "tcp", "failing")              ? (lacks_udp ? "cut" : "no-tcp")
-           : gv_json_is(link, "large_messages", "failing") ? "mtu"
-           : lacks_udp                                     ? "no-udp"
-                                                           : state_name(node);
+    if (node == nullptr || node->link == nullptr) {
+        return state_name(node);
+    }
+    bool lacks_udp = gv_text_is(node->link->udp, "failing");
+    return gv_text_is(node->link->tcp, "failing")              ? (lacks_udp ? "cut" : "no-tcp")
+           : gv_text_is(node->link->large_messages, "failing") ? "mtu"
+           : lacks_udp                                         ? "no-udp"
+                                                               : state_name(node);
 }
 
 static bool is_reachable(const char *state_name)
@@ -73,80 +51,40 @@ static bool is_reachable(const char *state_name)
            strcmp(state_name, "self") == 0;
 }
 
-/* The answer of a node by its name; NULL: it was not asked. */
-static const struct answer *find(const struct answers *answers, const char *name)
+static void check_pair(const struct gv_report_nodes *a, const struct gv_report_nodes *b,
+                       struct gv_report_reachability *found)
 {
-    for (size_t i = 0; i < answers->count; i++) {
-        if (strcmp(answers->items[i].node, name) == 0) {
-            return &answers->items[i];
-        }
-    }
-    return NULL;
-}
-
-struct findings {
-    size_t one_sided;    /* pairs of which only one node reaches the other */
-    size_t disconnected; /* pairs of which neither is, though both answer */
-    size_t silent;       /* members that do not answer and have not left */
-    json_t *list;        /* owned; of one-sided and apart */
-};
-
-static void add_finding(struct findings *findings, const struct context *context, const char *kind,
-                        const char *const texts[4])
-{
-    json_array_append_new(findings->list,
-                          json_pack("{s:s, s:s, s:s, s:s, s:s}", "kind", kind, "a", texts[0],
-                                    "a_says", texts[1], "b", texts[2], "b_says", texts[3]));
-    if (!context->json) {
-        print_line(stdout, "%s: %s says %s of %s, %s says %s of %s", kind, texts[0], texts[1],
-                   texts[2], texts[2], texts[3], texts[0]);
-    }
-}
-
-static void check_pair(const struct context *context, const struct answer *a,
-                       const struct answer *b, struct findings *findings)
-{
-    const char *of_b = state_name(answer_member(a, b->node));
-    const char *of_a = state_name(answer_member(b, a->node));
-    const char *const texts[4] = {a->node, of_b, b->node, of_a};
-    if (is_reachable(of_b) && is_reachable(of_a)) {
+    struct gv_report_broken_pair pair = {
+        .a = a->node,
+        .a_says = state_name(GV_REPORT_FIND(a->nodes, name, b->node)),
+        .b = b->node,
+        .b_says = state_name(GV_REPORT_FIND(b->nodes, name, a->node))};
+    if (is_reachable(pair.a_says) && is_reachable(pair.b_says)) {
         return;
     }
-    bool is_one_sided = is_reachable(of_b) != is_reachable(of_a);
-    findings->one_sided += is_one_sided;
-    findings->disconnected += !is_one_sided;
-    add_finding(findings, context, is_one_sided ? "one-sided" : "apart", texts);
-}
-
-static void check_pairs(const struct context *context, const struct answers *answers,
-                        struct findings *findings)
-{
-    for (size_t i = 0; i < answers->count; i++) {
-        const struct answer *a = &answers->items[i];
-        findings->silent += a->json == NULL && strcmp(a->status, "left") != 0;
-        for (size_t k = i + 1; a->json != NULL && k < answers->count; k++) {
-            if (answers->items[k].json != NULL) {
-                check_pair(context, a, &answers->items[k], findings);
-            }
-        }
-    }
+    bool is_one_sided = is_reachable(pair.a_says) != is_reachable(pair.b_says);
+    found->one_sided += is_one_sided;
+    found->apart += !is_one_sided;
+    pair.kind = is_one_sided ? "one-sided" : "apart";
+    GV_REPORT_APPEND(scratch, &found->pairs, &pair);
 }
 
 /* The columns of `count` nodes from `first` on. */
-static void print_columns(const struct context *context, const struct answers *answers,
-                          const struct names *names, size_t first, size_t count)
+static void print_columns(const struct context *context, const struct gv_report_nodes_list *lists,
+                          const struct gv_report_line_list *names, size_t first, size_t count)
 {
-    struct table table;
-    const char *columns[MATRIX_MAX + 2] = {CORNER};
-    memcpy(columns + 1, names->items + first, count * sizeof columns[0]);
-    table_init(&table, columns);
-    for (size_t i = 0; i < names->count; i++) {
-        const struct answer *answer = find(answers, names->items[i]);
-        table_text(&table, names->items[i]);
+    struct table table = {};
+    table_add_column(&table, CORNER);
+    for (size_t k = first; k < first + count; k++) {
+        table_add_column(&table, names->items[k].text);
+    }
+    GV_EACH (row, *names) {
+        const struct gv_report_nodes *list = GV_REPORT_FIND(*lists, node, row->text);
+        table_text(&table, row->text);
         for (size_t k = first; k < first + count; k++) {
-            table_text(&table, answer == NULL || answer->json == NULL
-                                   ? "?"
-                                   : cell_text(answer_member(answer, names->items[k])));
+            table_text(&table, list == nullptr ? "?"
+                                               : cell_text(GV_REPORT_FIND(list->nodes, name,
+                                                                          names->items[k].text)));
         }
     }
     table_print(&table, context->headers);
@@ -154,12 +92,12 @@ static void print_columns(const struct context *context, const struct answers *a
 }
 
 /* A matrix that is wider than the terminal is printed in several parts, one below the other. */
-static void print_matrix(const struct context *context, const struct answers *answers,
-                         const struct names *names)
+static void print_matrix(const struct context *context, const struct gv_report_nodes_list *lists,
+                         const struct gv_report_line_list *names)
 {
     size_t widest = strlen(CORNER); /* no state is longer */
     for (size_t i = 0; i < names->count; i++) {
-        size_t width = terminal_columns(names->items[i], strlen(names->items[i]));
+        size_t width = terminal_columns(names->items[i].text, strlen(names->items[i].text));
         widest = width > widest ? width : widest;
     }
     size_t room = (terminal_width() + TABLE_GAP) / (widest + TABLE_GAP);
@@ -168,124 +106,108 @@ static void print_matrix(const struct context *context, const struct answers *an
         if (first > 0) {
             putchar('\n');
         }
-        print_columns(context, answers, names, first,
+        print_columns(context, lists, names, first,
                       step < names->count - first ? step : names->count - first);
     }
 }
 
-static json_t *matrix_json(const struct answers *answers, const struct names *names)
+static json_t *matrix_json(const struct gv_report_nodes_list *lists,
+                           const struct gv_report_line_list *names)
 {
-    json_t *matrix = json_object();
-    for (size_t i = 0; i < answers->count; i++) {
-        if (answers->items[i].json == NULL) {
-            continue;
-        }
-        json_t *row = json_object();
-        for (size_t k = 0; k < names->count; k++) {
+    json_t *matrix = gv_report_keep(scratch, json_object());
+    GV_EACH (list, *lists) {
+        json_t *row = gv_json_child(matrix, list->node);
+        GV_EACH (column, *names) {
             json_object_set_new(
-                row, names->items[k],
-                json_string(state_name(answer_member(&answers->items[i], names->items[k]))));
+                row, column->text,
+                json_string(state_name(GV_REPORT_FIND(list->nodes, name, column->text))));
         }
-        json_object_set_new(matrix, answers->items[i].node, row);
     }
     return matrix;
 }
 
-/* The findings about links, refused nodes, and nodes that are alone. */
-static struct gv_report_finding_list judge_links(struct gv_report_memory *memory,
-                                                 const struct answers *answers)
+/* All nodes that were asked or occur in an answer, in that order. */
+static struct gv_report_line_list list_names(const struct answers *answers,
+                                             const struct gv_report_nodes_list *lists)
 {
-    json_t *nodes = json_array();
-    json_t *alone = json_array();
-    json_t *findings = json_object();
-    json_t *observations = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        const struct answer *answer = &answers->items[i];
-        json_t *mesh = json_object_get(answer->json, "mesh");
-        json_array_append_new(nodes,
-                              json_pack("{s:s, s:s, s:{s:O*, s:O*}}", "name", answer->node, "state",
-                                        answer->status, "status", "members",
-                                        json_object_get(answer->json, "nodes"), "mesh", mesh));
-        if (item_with(mesh, "alarms", "alarm", "alone") != NULL) {
-            json_array_append_new(alone, gv_observation_new(GV_FINDING_ALONE, answer->node, ""));
+    struct gv_report_line_list names = {};
+    GV_EACH (answer, *answers) {
+        gv_report_add_line(scratch, &names, answer->node);
+    }
+    GV_EACH (list, *lists) {
+        GV_EACH (member, list->nodes) {
+            if (GV_REPORT_FIND(names, text, member->name) == nullptr) {
+                gv_report_add_line(scratch, &names, member->name);
+            }
         }
     }
-    gv_links_judge(findings, observations, nodes);
-    if (json_object_size(findings) == 0) {
-        gv_findings_add_observed(findings, GV_FINDING_ALONE, "Node", alone);
-    }
-    struct gv_report_named_finding_list found = gv_findings_report(memory, findings);
-    struct gv_report_finding_list list = {};
-    GV_EACH (named, found) {
-        GV_REPORT_APPEND(memory, &list, &named->finding);
-    }
-    json_decref(observations);
-    json_decref(findings);
-    json_decref(alone);
-    json_decref(nodes);
-    return list;
+    return names;
 }
 
-static enum outcome report(const struct context *context, const struct answers *answers,
-                           const struct names *names)
+static struct gv_report_finding_list judge_links(const struct answers *answers,
+                                                 const struct gv_report_nodes_list *lists)
 {
-    struct findings findings = {.list = json_array()};
-    if (!context->json && names->count <= MATRIX_MAX) {
-        print_matrix(context, answers, names);
+    struct gv_report_surveyed_node_list nodes = {};
+    GV_EACH (list, *lists) {
+        const struct answer *answer = answers_find(answers, list->node);
+        const struct gv_report_membership status = {list->mesh, list->nodes};
+        const struct gv_report_surveyed_node node = {
+            .node = {.name = list->node, .state = answer != nullptr ? answer->status : ""},
+            .survey.status = GV_REPORT_COPY(scratch, &status)};
+        GV_REPORT_APPEND(scratch, &nodes, &node);
     }
-    check_pairs(context, answers, &findings);
-    struct gv_report_memory memory;
-    gv_report_memory_init(&memory);
-    struct gv_report_finding_list links = judge_links(&memory, answers);
-    const char *title = links.count > 0 ? links.items[0].title : "";
-    bool are_all_alive = findings.one_sided + findings.disconnected + findings.silent == 0;
-    bool good = are_all_alive && links.count == 0;
-    if (!context->json) {
-        overview_print_alarms(context, &links, true);
+    return gv_links_list(scratch, &nodes);
+}
+
+static void print_found(const struct context *context, const struct answers *answers,
+                        const struct gv_report_reachability *found)
+{
+    const char *title = found->findings.count > 0 ? found->findings.items[0].title : "";
+    GV_EACH (pair, found->pairs) {
+        print_line(stdout, "%s: %s says %s of %s, %s says %s of %s", pair->kind, pair->a,
+                   pair->a_says, pair->b, pair->b, pair->b_says, pair->a);
     }
-    if (context->json) {
-        print_verdict_json(answers,
-                           json_pack("{s:b, s:i, s:i, s:i, s:o, s:O, s:o}", "healthy", good,
-                                     "one_sided", (int)findings.one_sided, "apart",
-                                     (int)findings.disconnected, "silent", (int)findings.silent,
-                                     "matrix", matrix_json(answers, names), "pairs", findings.list,
-                                     "findings", GV_REPORT_ENCODE_LIST(&memory, finding, &links)));
-    } else if (good) {
+    overview_print_alarms(context, &found->findings, true);
+    if (found->healthy) {
         print_line(stdout, "healthy: all %zu nodes reach each other", answers->answered);
-    } else if (are_all_alive) {
+    } else if (found->pairs.count + found->silent == 0) {
         print_verdict_line(answers, "DEGRADED: %s", title);
     } else {
         print_verdict_line(answers,
-                           "DEGRADED: %s%s%zu one-sided pairs, %zu pairs apart, %zu nodes silent",
-                           title, title[0] != '\0' ? "; " : "", findings.one_sided,
-                           findings.disconnected, findings.silent);
+                           "DEGRADED: %s%s%" PRIu64 " one-sided pairs, %" PRIu64
+                           " pairs apart, %" PRIu64 " nodes silent",
+                           title, title[0] != '\0' ? "; " : "", found->one_sided, found->apart,
+                           found->silent);
     }
-    gv_report_memory_deinit(&memory);
-    json_decref(findings.list);
-    return answers_outcome(answers, good);
 }
 
 enum outcome reachability_command(const struct context *context)
 {
     struct answers answers;
-    struct names names = {.count = 0};
     enum outcome outcome = OUTCOME_OK;
     if (!ask_all(context, "/grapevine/v1/nodes", gv_slice_of(NULL, 0), &answers, &outcome)) {
         return outcome;
     }
-    for (size_t i = 0; i < answers.count; i++) {
-        add_name(&names, answers.items[i].node);
-    }
-    for (size_t i = 0; i < answers.count; i++) {
-        size_t at;
-        json_t *node;
-        json_array_foreach(json_object_get(answers.items[i].json, "nodes"), at, node)
-        {
-            add_name(&names, text_of(node, "name"));
+    struct gv_report_nodes_list lists = answers_members(&answers);
+    struct gv_report_line_list names = list_names(&answers, &lists);
+    struct gv_report_reachability found = {.silent = answers.silent,
+                                           .findings = judge_links(&answers, &lists)};
+    for (size_t i = 0; i < lists.count; i++) {
+        for (size_t k = i + 1; k < lists.count; k++) {
+            check_pair(&lists.items[i], &lists.items[k], &found);
         }
     }
-    outcome = report(context, &answers, &names);
-    free(names.items);
+    found.healthy = found.pairs.count + found.silent + found.findings.count == 0;
+    if (context->json) {
+        found.matrix = matrix_json(&lists, &names);
+        print_verdict_json(&answers, GV_REPORT_ENCODE(scratch, reachability, &found));
+    } else {
+        if (names.count <= MATRIX_MAX) {
+            print_matrix(context, &lists, &names);
+        }
+        print_found(context, &answers, &found);
+    }
+    outcome = answers_outcome(&answers, found.healthy);
     answers_deinit(&answers);
     return outcome;
 }

@@ -14,37 +14,24 @@
 
 struct summary {
     struct overview overview;
-    size_t nodes; /* members that have not left */
+    struct gv_report_status own; /* of the node that has listed the members */
+    size_t nodes;                /* members that have not left */
     struct gv_report_finding_list findings;
+    struct gv_report_differences differences;
     bool agree; /* in state, options and keys */
-    uint64_t workers;
-    uint64_t workers_ready;
-    uint64_t workers_failing; /* ready at the endpoint, but not at every node */
+    struct gv_worker_counts workers;
     uint64_t in_flight;
 };
 
-/* The connections of clients: "12, 3 by HTTP/2"; "" from a node that does not say it. */
-static void add_clients(struct table *table, const json_t *clients)
-{
-    char text[64] = "";
-    if (clients != NULL) {
-        snprintf(text, sizeof text, "%" PRIu64 ", %" PRIu64 " by HTTP/2",
-                 number_of(clients, "connections"), number_of(clients, "http2"));
-    }
-    table_text(table, text);
-}
-
 static void add_node(struct table *table, const struct answer *answer, struct summary *summary)
 {
-    const json_t *json = answer->json;
-    const json_t *tries = json_object_get(json, "forest");
-    bool ready = flag_of(json, "ready");
+    struct gv_report_status status = DECODE(status, answer->json);
     summary->nodes += 1;
-    summary->in_flight += number_of(json, "in_flight");
+    summary->in_flight += status.in_flight;
     table_text(table, answer->node);
     table_text(table, answer->status);
-    table_text(table, json == NULL ? "?" : ready ? "yes" : "no");
-    if (json == NULL) {
+    table_text(table, answer->json == NULL ? "?" : status.ready ? "yes" : "no");
+    if (answer->json == NULL) {
         for (int i = 0; i < 5; i++) {
             table_text(table, "");
         }
@@ -52,164 +39,141 @@ static void add_node(struct table *table, const struct answer *answer, struct su
         table_text(table, "");
         return;
     }
-    char digest[16];
-    const char *whole = text_of(json_object_get(json, "mesh"), "digest");
+    const char *whole = status.membership.mesh.digest;
     size_t len = strlen(whole); /* one half is of the operations, one of records and watermarks */
-    snprintf(digest, sizeof digest, "%.5s..%s", whole, whole + (len < 5 ? 0 : len - 5));
-    table_age(table, number_of(json, "uptime_s"));
-    table_number(table, number_of(json, "in_flight"));
-    table_number(table, number_of(tries, "entries"));
-    table_bytes(table, number_of(tries, "bytes"));
-    table_text(table, digest);
-    table_text(table, ready ? text_of(json, "http_url") : text_of(json, "reason"));
-    add_clients(table, json_object_get(json, "clients"));
+    table_age(table, status.uptime_s);
+    table_number(table, status.in_flight);
+    table_number(table, status.forest.entries);
+    table_bytes(table, status.forest.bytes);
+    table_text(table, gv_report_print(scratch, "%.5s..%s", whole, whole + (len < 5 ? 0 : len - 5)));
+    table_text(table, status.ready ? status.http_url : status.reason);
+    table_text(table, gv_report_print(scratch, "%" PRIu64 ", %" PRIu64 " by HTTP/2",
+                                      status.clients.connections, status.clients.http2));
 }
 
-static void add_pools(const json_t *workers, struct table *table, struct summary *summary)
+/* The table of models comes from the overview, which is newer than the endpoint's status and has
+ * all nodes' opinions. So the other counts on the screen must come from there too. */
+static struct gv_report_named_pool_size_list count_workers(struct summary *summary)
 {
-    const char *pool;
-    json_t *counts;
-    json_object_foreach((json_t *)(uintptr_t)workers, pool, counts)
-    {
-        uint64_t total = number_of(counts, "total");
-        if (total == 0) {
-            continue;
-        }
-        table_text(table, pool);
-        table_number(table, total);
-        table_number(table, number_of(counts, "ready"));
-        summary->workers += total - number_of(counts, "draining"); /* which is no fault */
-        summary->workers_ready += number_of(counts, "ready");
-        summary->workers_failing += number_of(counts, "failing");
+    struct gv_report_named_pool_size_list pools = summary->own.workers;
+    if (summary->overview.json == nullptr) {
+        return pools;
     }
-}
-
-static void count_one(json_t *counts, const char *name)
-{
-    json_object_set_new(counts, name, json_integer((json_int_t)number_of(counts, name) + 1));
-}
-
-/* The workers of each pool by state, as a new reference. The table of models comes from the
- * overview, which is newer than the endpoint's status and has all nodes' opinions. So the other
- * counts on the screen must come from there too. */
-static json_t *count_workers(const json_t *status, const struct overview *overview)
-{
-    if (overview->json == nullptr) {
-        return json_incref(json_object_get(status, "workers"));
-    }
-    json_t *pools = json_pack("{s:{}, s:{}, s:{}}", "regular", "prefill", "decode");
-    GV_EACH (group, overview->report.groups) {
-        json_t *counts = gv_json_child(pools, group->pool);
-        GV_EACH (worker, group->workers) {
-            count_one(counts, "total");
-            count_one(counts, worker->state);
+    GV_EACH (pool, pools) {
+        pool->size = (struct gv_report_pool_size){};
+        GV_EACH (group, summary->overview.report.groups) {
+            for (size_t i = 0; gv_text_is(group->pool, pool->pool) && i < group->workers.count;
+                 i++) {
+                const char *state = group->workers.items[i].state;
+                pool->size.total += 1;
+                pool->size.ready += gv_text_is(state, "ready");
+                pool->size.draining += gv_text_is(state, "draining");
+                summary->workers.failing += gv_text_is(state, "failing");
+            }
         }
     }
     return pools;
 }
 
-/* Ask the nodes, and judge them. Returns whether they hold one state. The answers are then their
- * statuses. */
-static bool judge_nodes(struct gv_judge *judge, const struct context *context,
-                        struct answers *answers)
+/* Ask the nodes, and judge them. The answers are then their statuses. */
+static void judge_nodes(struct gv_findings *findings, const struct context *context,
+                        struct answers *answers, struct summary *summary)
 {
-    size_t state_count = diff_ask(context, answers);
-    json_t *digests = answers_json(answers);
-    json_t *nodes = differences_survey(context, answers, true);
-    for (size_t i = 0; i < answers->count; i++) {
-        const struct answer *answer = &answers->items[i];
-        json_t *node = gv_json_find(nodes, "name", answer->node);
+    struct gv_report_node_digest_list digests;
+    size_t state_count = diff_ask(context, answers, &digests);
+    struct gv_report_surveyed_node_list nodes = differences_survey(context, answers, true);
+    GV_EACH (surveyed, nodes) {
+        struct gv_report_node *node = &surveyed->node;
+        const struct gv_report_node_digest *told = GV_REPORT_FIND(digests, node, node->name);
+        json_t *json = answers_find(answers, node->name)->json;
+        struct gv_report_status status = DECODE(status, json);
         /* Digests that were asked for repeatedly need not have rested. */
-        json_object_set(node, "digest",
-                        json_object_get(gv_json_find(digests, "node", answer->node), "digest"));
-        if (member_has_status(answer, "alive") && answer->json == NULL) {
-            json_object_set_new(node, "no_report", json_string("it did not respond"));
-        } else if (member_has_status(answer, "alive") && !flag_of(answer->json, "ready")) {
-            json_object_set_new(node, "state", json_string("not_ready"));
-            json_object_set(node, "reason", json_object_get(answer->json, "reason"));
+        surveyed->digest = told != nullptr ? told->digest : nullptr;
+        if (gv_text_is(node->state, "alive") && json == nullptr) {
+            node->no_report = "it did not respond";
+        } else if (gv_text_is(node->state, "alive") && !status.ready) {
+            node->state = "not_ready";
+            node->reason = status.reason;
         }
     }
-    gv_judge_init(judge, json_object(), nodes);
-    json_decref(nodes);
-    json_decref(digests);
-    return state_count == 1;
+    summary->own = DECODE(status, answers_own(answers));
+    summary->differences = gv_judge_nodes(findings, &nodes);
+    summary->agree = state_count == 1 && gv_differences_fault_count(&summary->differences) == 0;
 }
 
 /* They are about events that the mesh repairs, so they do not change the verdict. */
 static void print_mesh_alarms(const struct answers *answers)
 {
-    json_t *texts = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        const json_t *mesh = json_object_get(answers->items[i].json, "mesh");
-        size_t at;
-        json_t *alarm;
-        json_array_foreach(json_object_get(mesh, "alarms"), at, alarm)
-        {
-            json_array_append_new(
-                texts, json_sprintf("%s: %s", answers->items[i].node, text_of(alarm, "alarm")));
+    struct gv_report_line_list texts = {};
+    GV_EACH (answer, *answers) {
+        struct gv_report_membership told = DECODE(membership, answer->json);
+        GV_EACH (alarm, told.mesh.alarms) {
+            gv_report_add_line(scratch, &texts,
+                               gv_report_print(scratch, "%s: %s", answer->node, alarm->alarm));
         }
     }
-    if (json_array_size(texts) > 0) {
-        print_line(stdout, "alarms: %s", gv_json_join(texts, NAMES_SHOWN).text);
+    if (texts.count > 0) {
+        print_line(stdout, "alarms: %s", gv_report_join(scratch, &texts, NAMES_SHOWN));
     }
-    json_decref(texts);
 }
 
 static void print_tables(const struct context *context, const struct answers *answers,
-                         const json_t *workers, struct summary *summary)
+                         struct summary *summary)
 {
     static const char *const node_names[] = {"NODE",       "STATUS",   "READY",  "#UP",
                                              "#IN-FLIGHT", "#ENTRIES", "#TRIES", "DIGEST",
                                              "HTTP",       "CLIENTS",  NULL};
-    static const char *const pool_names[] = {"POOL", "#WORKERS", "#READY", NULL};
     struct table nodes;
     struct table pools;
     table_init(&nodes, node_names);
     static const char *const optional[] = {"CLIENTS", "TRIES", "ENTRIES", "DIGEST", "UP", NULL};
     nodes.optional = optional;
-    table_init(&pools, pool_names);
-    json_t *left = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        if (member_has_status(&answers->items[i], "left")) {
-            json_array_append_new(left, json_string(answers->items[i].node));
+    COLUMNS_INIT(&pools, named_pool_size, nullptr);
+    struct gv_report_line_list left = {};
+    GV_EACH (answer, *answers) {
+        if (member_has_status(answer, "left")) {
+            gv_report_add_line(scratch, &left, answer->node);
         } else {
-            add_node(&nodes, &answers->items[i], summary);
+            add_node(&nodes, answer, summary);
         }
     }
-    add_pools(workers, &pools, summary);
+    struct gv_report_named_pool_size_list sizes = count_workers(summary);
+    GV_EACH (pool, sizes) {
+        if (pool->size.total > 0) {
+            COLUMNS_ADD(&pools, named_pool_size, pool);
+            summary->workers.total += pool->size.total - pool->size.draining;
+            summary->workers.ready += pool->size.ready;
+        }
+    }
     if (!context->json) {
         table_print(&nodes, context->headers);
-        if (json_array_size(left) > 0) {
-            print_line(stdout, "left: %s", gv_json_join(left, NAMES_SHOWN).text);
+        if (left.count > 0) {
+            print_line(stdout, "left: %s", gv_report_join(scratch, &left, NAMES_SHOWN));
         }
         putchar('\n');
         table_print(&pools, context->headers);
         putchar('\n');
     }
-    json_decref(left);
     table_deinit(&nodes);
     table_deinit(&pools);
 }
 
 static void print_status_json(const struct answers *answers, const struct summary *summary,
-                              const struct gv_differences *differences, const char *problem)
+                              const char *problem)
 {
-    json_t *nodes = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        json_t *item = json_pack("{s:s, s:s}", "node", answers->items[i].node, "status",
-                                 answers->items[i].status);
-        json_object_set(item, "answer", answers->items[i].json);
-        json_array_append_new(nodes, item);
+    struct gv_report_cluster_status status = {.healthy = problem[0] == '\0',
+                                              .complaint = problem,
+                                              .agree = summary->agree,
+                                              .saturation = summary->own.saturation,
+                                              .traffic_checked = summary->overview.json != nullptr,
+                                              .findings = summary->findings,
+                                              .differences = summary->differences};
+    status.saturation.is_known = answers->answered > 0;
+    GV_EACH (answer, *answers) {
+        const struct gv_report_node_status node = {answer->node, answer->status, answer->json};
+        GV_REPORT_APPEND(scratch, &status.nodes, &node);
     }
-    json_t *json = json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint",
-                             problem, "agree", summary->agree, "nodes", nodes);
-    json_object_set(json, "saturation", json_object_get(answers_own(answers), "saturation"));
-    json_object_set_new(json, "traffic_checked", json_boolean(summary->overview.json != nullptr));
-    json_object_set_new(
-        json, "findings",
-        GV_REPORT_ENCODE_LIST(&summary->overview.memory, finding, &summary->findings));
-    differences_to_json(differences, json);
-    print_verdict_json(answers, json);
+    print_verdict_json(answers, GV_REPORT_ENCODE(scratch, cluster_status, &status));
 }
 
 /* The endpoint would wait for a silent node again, unless that is dead; the verdict is bad then
@@ -229,20 +193,19 @@ static json_t *ask_overview(const struct context *context, const struct answers 
     return ask_one(&brief, OVERVIEW_PATH, gv_slice_of(NULL, 0), &ignored);
 }
 
-static void print_overview(const struct context *context, const struct answers *answers,
-                           struct overview *overview, const struct gv_report_finding_list *findings)
+static void print_overview(const struct context *context, struct summary *summary)
 {
+    struct overview *overview = &summary->overview;
     if (overview->json == nullptr) {
-        const json_t *saturation = json_object_get(answers_own(answers), "saturation");
-        for (size_t i = 0; i < json_array_size(saturation); i++) {
-            print_line(stdout, "warning: %s", text_of(json_array_get(saturation, i), "text"));
+        GV_EACH (saturation, summary->own.saturation) {
+            print_line(stdout, "warning: %s", saturation->text);
         }
         print_line(stdout, "notice: Failed requests were not checked; try `vinectl top`");
     }
     overview_print_models(context, &overview->report);
     overview_print_tenants(context, &overview->report);
     overview_print_capacity(context, &overview->report);
-    overview_print_alarms(context, findings, true);
+    overview_print_alarms(context, &summary->findings, true);
     overview_print_faults(context, overview);
 }
 
@@ -277,41 +240,35 @@ static void print_verdict(const struct answers *answers, const struct summary *s
                "%s: %s%zu node%s of cluster %s%s, %" PRIu64 " of %" PRIu64
                " workers ready, %" PRIu64 " requests in flight",
                headline.word, headline.text, summary->nodes, is_one ? "" : "s",
-               text_of(answers_own(answers), "cluster_id"), is_one ? "" : " agree",
-               summary->workers_ready, summary->workers, summary->in_flight);
+               summary->own.cluster_id, is_one ? "" : " agree", summary->workers.ready,
+               summary->workers.total, summary->in_flight);
 }
 
 enum outcome status_command(const struct context *context)
 {
     struct answers answers;
-    struct gv_judge judge;
     enum outcome outcome = OUTCOME_OK;
     if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    bool has_one_state = judge_nodes(&judge, context, &answers);
-    struct summary summary = {.agree = has_one_state && judge.differences.fault_count == 0};
+    struct summary summary = {};
+    struct gv_findings findings = {.memory = scratch};
     struct overview *overview = &summary.overview;
+    judge_nodes(&findings, context, &answers, &summary);
     overview_init(overview, ask_overview(context, &answers));
-    json_t *workers = count_workers(answers_own(&answers), overview);
-    print_tables(context, &answers, workers, &summary);
-    json_decref(workers);
-    summary.findings = gv_judge_list(&overview->memory, &judge, &overview->report);
-    const char *problem =
-        gv_judge_complaint(&overview->memory, &judge, &overview->report, summary.workers_ready,
-                           summary.workers_failing, summary.workers);
+    print_tables(context, &answers, &summary);
+    summary.findings = gv_judge_list(&findings, &overview->report);
+    const char *problem = gv_judge_complaint(&findings, &overview->report, summary.workers);
     if (context->json) {
-        print_status_json(&answers, &summary, &judge.differences, problem);
+        print_status_json(&answers, &summary, problem);
     } else {
-        print_overview(context, &answers, overview, &summary.findings);
-        differences_print_lines(&judge.differences);
-        print_admission(&GV_REPORT_DECODE(&overview->memory, admission,
-                                          json_object_get(answers_own(&answers), "admission")));
+        print_overview(context, &summary);
+        differences_print_lines(&summary.differences);
+        print_admission(&summary.own.admission);
         print_verdict(&answers, &summary, problem);
     }
     outcome = answers_outcome(&answers, problem[0] == '\0');
     overview_deinit(overview);
-    gv_judge_deinit(&judge);
     answers_deinit(&answers);
     return outcome;
 }

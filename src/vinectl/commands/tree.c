@@ -9,23 +9,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static void add_tree(struct table *table, const json_t *tree, uint64_t block_bytes)
+static void add_row(struct table *table, const char *key, const char *worker, uint64_t blocks,
+                    uint64_t block_bytes)
 {
-    table_text(table, text_of(tree, "key"));
-    table_text(table, "(all)");
-    table_number(table, number_of(tree, "blocks"));
-    table_bytes(table, number_of(tree, "blocks") * block_bytes);
-    table_bytes(table, number_of(tree, "bytes"));
-    size_t at;
-    json_t *worker;
-    json_array_foreach(json_object_get(tree, "workers"), at, worker)
-    {
-        table_text(table, text_of(tree, "key"));
-        table_text(table, text_of(worker, "worker"));
-        table_number(table, number_of(worker, "blocks"));
-        table_bytes(table, number_of(worker, "blocks") * block_bytes);
-        table_text(table, "");
-    }
+    table_text(table, key);
+    table_text(table, worker);
+    table_number(table, blocks);
+    table_bytes(table, blocks * block_bytes);
 }
 
 enum outcome tree_command(const struct context *context)
@@ -40,24 +30,24 @@ enum outcome tree_command(const struct context *context)
     table_init(&table, names);
     static const char *const optional[] = {"PROMPT", "MEMORY", NULL};
     table.optional = optional;
-    uint64_t block_bytes = number_of(json, "block_bytes");
-    const json_t *trees = json_object_get(json, "trees");
-    size_t at;
-    json_t *tree;
-    json_array_foreach(trees, at, tree)
-    {
-        add_tree(&table, tree, block_bytes);
+    struct gv_report_trees listing = DECODE(trees, json);
+    GV_EACH (tree, listing.trees) {
+        add_row(&table, tree->key, "(all)", tree->blocks, listing.block_bytes);
+        table_bytes(&table, tree->bytes);
+        GV_EACH (share, tree->workers) {
+            add_row(&table, tree->key, share->worker, share->blocks, listing.block_bytes);
+            table_text(&table, "");
+        }
     }
     if (context->json) {
         print_json(json_incref(json));
     } else {
-        const json_t *tries = json_object_get(json, "forest");
         table_print(&table, context->headers);
         print_line(stdout,
                    "healthy: %zu tries, %" PRIu64 " blocks of %" PRIu64 " bytes, %" PRIu64
                    " entries, on %s",
-                   json_array_size(trees), number_of(tries, "blocks"), block_bytes,
-                   number_of(tries, "entries"), text_of(json, "node"));
+                   listing.trees.count, listing.forest.blocks, listing.block_bytes,
+                   listing.forest.entries, listing.node);
     }
     table_deinit(&table);
     json_decref(json);

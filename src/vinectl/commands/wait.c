@@ -26,30 +26,24 @@ struct state {
     size_t groups; /* different digests */
 };
 
-/* Does no answer before `at` have the same digest? */
-static bool is_new_state(const struct answers *answers, size_t at)
-{
-    const char *own = text_of(json_object_get(answers->items[at].json, "mesh"), "digest");
-    bool is_new = answers->items[at].json != NULL;
-    for (size_t i = 0; is_new && i < at; i++) {
-        const json_t *mesh = json_object_get(answers->items[i].json, "mesh");
-        is_new = strcmp(text_of(mesh, "digest"), own) != 0;
-    }
-    return is_new;
-}
-
 static struct state state_of(const struct answers *answers)
 {
-    struct state state = {.groups = 0};
+    struct state state = {};
+    struct gv_report_line_list digests = {};
     for (size_t i = 0; i < answers->count; i++) {
         const struct answer *answer = &answers->items[i];
+        struct gv_report_status status = DECODE(status, answer->json);
+        const char *digest = status.membership.mesh.digest;
         state.expected += !member_has_status(answer, "left");
         state.alive += member_has_status(answer, "alive");
-        state.ready += flag_of(answer->json, "ready");
+        state.ready += status.ready;
         state.silent += answer->json == NULL && !member_has_status(answer, "left") &&
                         !member_has_status(answer, "dead");
-        state.groups += is_new_state(answers, i);
+        if (answer->json != nullptr && GV_REPORT_FIND(digests, text, digest) == nullptr) {
+            gv_report_add_line(scratch, &digests, digest);
+        }
     }
+    state.groups = digests.count;
     return state;
 }
 
@@ -142,6 +136,7 @@ enum outcome wait_command(const struct context *context)
     attempt.quiet = true;
     while (!is_true && passed_ms < context->timeout_ms && outcome != OUTCOME_REFUSED) {
         struct answers answers;
+        gv_report_memory_clear(scratch);
         uint64_t left_ms = context->timeout_ms - passed_ms;
         attempt.timeout_ms = left_ms < ATTEMPT_MS ? left_ms : ATTEMPT_MS;
         bool is_answered =

@@ -30,4 +30,14 @@ static inline struct gv_report_part_list reports_with(const char *name, json_t *
     return reports;
 }
 
+static inline struct gv_report_surveyed_node_list surveyed(const json_t *json)
+{
+    struct gv_report_surveyed_node_list nodes = {};
+    for (size_t i = 0; i < json_array_size(json); i++) {
+        GV_REPORT_APPEND(memory(), &nodes,
+                         &GV_REPORT_DECODE(memory(), surveyed_node, json_array_get(json, i)));
+    }
+    return nodes;
+}
+
 #endif

@@ -130,9 +130,10 @@ static const char *summary_of(const char *node, const char *first, const char *s
     struct gv_report_part report =
         DECODED(part, json_pack("{s:o, s:{s:{s:{s:i}}}}", "counts", gv_figures_encode(&figures),
                                 "causes", "service", "cut", "count", (int)failed));
-    gv_symptoms_init(&symptoms);
+    gv_symptoms_init(&symptoms, memory());
+    struct gv_report_surveyed_node_list surveyed_nodes = surveyed(json_object_get(json, "nodes"));
     gv_symptoms_add(&symptoms, &report);
-    gv_alarms_summarize(memory(), &overview, json_object_get(json, "nodes"), &figures, &symptoms);
+    gv_alarms_summarize(memory(), &overview, &surveyed_nodes, &figures, &symptoms);
     gv_symptoms_deinit(&symptoms);
     snprintf(text, sizeof text, "%s", overview.state);
     GV_EACH (alarm, overview.alarms) {

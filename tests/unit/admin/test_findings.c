@@ -36,7 +36,7 @@ static const char *judge(struct gv_access_record record, unsigned count, unsigne
 {
     static char text[64];
     json_t *causes = json_object();
-    json_t *findings = json_object();
+    struct gv_findings *findings = &(struct gv_findings){.memory = memory()};
     for (unsigned i = 0; i < count; i++) {
         gv_failure_tally_add(&record, now_ms);
     }
@@ -44,17 +44,14 @@ static const char *judge(struct gv_access_record record, unsigned count, unsigne
     bool is_failing = gv_findings_of_failures(
         findings, causes, total,
         json_object_get(causes, "service") != NULL ? (double)count / total : 0);
-    const json_t *found = json_object_iter_value(json_object_iter(findings));
-    CU_ASSERT_EQUAL(is_failing,
-                    gv_severity_named(gv_json_text(found, "level")) == GV_SEVERITY_CRITICAL);
+    const struct gv_report_finding *found = gv_findings_by_severity(findings).items;
+    CU_ASSERT_EQUAL(is_failing, found != nullptr && gv_severity_of(found) == GV_SEVERITY_CRITICAL);
     text[0] = '\0';
     if (found != NULL) {
-        (void)snprintf(text, sizeof text, "%s %s", gv_json_text(found, "level"),
-                       gv_json_text(found, "kind"));
-        GV_ASSERT_CONTAINS(gv_json_text(found, "culprit"), "tenant t\\");
-        GV_ASSERT_LACKS(gv_json_text(found, "remedy"), "newest version");
+        (void)snprintf(text, sizeof text, "%s %s", found->level, found->kind);
+        GV_ASSERT_CONTAINS(found->culprit, "tenant t\\");
+        GV_ASSERT_LACKS(found->remedy, "newest version");
     }
-    json_decref(findings);
     json_decref(causes);
     return text;
 }
@@ -195,15 +192,14 @@ static void a_few_changes_at_one_node_stand_for_those_at_all(void)
     } rows[] = {{3, 1, 0}, {3, 3, 1}, {2, 2, 0}, {2, 3, 1}, {1, 9, 0}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         int count = rows[i].changes;
-        json_t *findings = json_object();
+        struct gv_findings *findings = &(struct gv_findings){.memory = memory()};
         struct gv_report_prefill prefill =
             DECODED(prefill, json_pack("{s:[{s:i, s:i, s:f, s:{s:i}}]}", "senders", "requests",
                                        count, "prompt_tokens", 1000 * count, "waste_share", 0.9,
                                        "causes", "changed_system", 950 * count));
         gv_findings_extrapolate_prefill(&prefill, rows[i].node_count);
         gv_findings_of_prefill(findings, &prefill);
-        CU_ASSERT_EQUAL(json_object_size(findings), rows[i].finding_count);
-        json_decref(findings);
+        CU_ASSERT_EQUAL(findings->list.count, rows[i].finding_count);
     }
 }
 
@@ -231,12 +227,13 @@ static void reports_of_any_shape_give_well_formed_findings(void)
         struct gv_prng prng;
         struct gv_symptoms symptoms;
         gv_prng_init(&prng, seed);
-        gv_symptoms_init(&symptoms);
+        gv_symptoms_init(&symptoms, memory());
         for (unsigned node = 0; node < 3; node++) {
             gv_symptoms_add(&symptoms, &DECODED(part, draw(&prng, 0)));
         }
         struct gv_report_overview overview = {};
-        gv_alarms_summarize(memory(), &overview, nullptr, &(struct gv_figures){{2, 1}}, &symptoms);
+        gv_alarms_summarize(memory(), &overview, &(struct gv_report_surveyed_node_list){},
+                            &(struct gv_figures){{2, 1}}, &symptoms);
         GV_ASSERT_THAT(overview.alarms.count, >=, 1);
         GV_EACH (alarm, overview.alarms) {
             const char *text = alarm->text;

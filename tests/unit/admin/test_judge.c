@@ -59,6 +59,14 @@ static json_t *overview_of(struct scene scene)
     return json_pack("{s:o}", "nodes", nodes);
 }
 
+static struct gv_findings judged(const json_t *json)
+{
+    struct gv_findings findings = {.memory = memory()};
+    struct gv_report_surveyed_node_list nodes = surveyed(json);
+    (void)gv_judge_nodes(&findings, &nodes);
+    return findings;
+}
+
 static bool are_equal(const struct gv_report_finding_list *a,
                       const struct gv_report_finding_list *b)
 {
@@ -75,18 +83,17 @@ static void expect(struct scene scene, enum gv_finding_id id, const char *before
     bool is_fault = gv_catalogue[id].impact == GV_IMPACT_FAULT;
     json_t *json = overview_of(scene);
     struct gv_report_overview overview = DECODED(overview, json);
-    struct gv_judge judge;
-    gv_judge_init(&judge, json_object(), json_object_get(json, "nodes"));
-    gv_judge_conclude(memory(), &judge, false, &overview);
-    struct gv_report_finding_list list = gv_judge_list(memory(), &judge, &overview);
+    struct gv_findings findings = judged(json_object_get(json, "nodes"));
+    gv_judge_conclude(&findings, false, &overview);
+    struct gv_report_finding_list list = gv_judge_list(&findings, &overview);
     CU_ASSERT(are_equal(&list, &overview.alarms));
     CU_ASSERT_EQUAL_FATAL(list.count, 1);
     CU_ASSERT_STRING_EQUAL(list.items[0].kind, gv_catalogue[id].kind);
     GV_ASSERT_CONTAINS(gv_or_empty(list.items[0].culprit), culprit);
-    CU_ASSERT(gv_json_is(json_array_get(judge.observations, 0), "check", gv_catalogue[id].check));
+    CU_ASSERT_STRING_EQUAL(findings.observations.items[0].check, gv_catalogue[id].check);
     CU_ASSERT_STRING_EQUAL(overview.state, is_fault ? "degraded" : "healthy");
-    CU_ASSERT_EQUAL(gv_judge_complaint(memory(), &judge, &overview, 1, 0, 1)[0] != '\0', is_fault);
-    gv_judge_deinit(&judge);
+    const struct gv_worker_counts workers = {.total = 1, .ready = 1};
+    CU_ASSERT_EQUAL(gv_judge_complaint(&findings, &overview, workers)[0] != '\0', is_fault);
 }
 
 static void the_odd_node_is_named_in_clusters_of_any_size(void)
@@ -140,16 +147,12 @@ static void the_remedy_of_links_has_their_ports_and_the_node_that_all_share(void
                                             link[1] == 'd' ? "[::1]:7001" : "10.0.0.1:7000", "link",
                                             "udp", "failing"));
         }
-        struct gv_judge judge;
-        gv_judge_init(&judge, json_object(), nodes);
-        const json_t *seen = json_array_get(judge.observations, 0);
-        const char *remedy = gv_json_text(seen, "remedy");
+        struct gv_findings findings = judged(nodes);
+        const char *remedy = findings.observations.items[0].remedy;
         CU_ASSERT_EQUAL(strncmp(remedy, rows[i].remedy, strlen(rows[i].remedy)), 0);
-        CU_ASSERT_PTR_NULL(json_object_get(seen, "ends"));
-        CU_ASSERT(
-            gv_json_is(json_object_get(judge.findings, gv_catalogue[GV_FINDING_LINK_NO_UDP].title),
-                       "remedy", remedy));
-        gv_judge_deinit(&judge);
+        CU_ASSERT_STRING_EQUAL(findings.list.items[0].subject,
+                               gv_catalogue[GV_FINDING_LINK_NO_UDP].title);
+        CU_ASSERT_STRING_EQUAL(findings.list.items[0].finding.remedy, remedy);
         json_decref(nodes);
     }
 }
@@ -159,28 +162,24 @@ static void check_row(enum gv_finding_id id)
 {
     json_t *json = overview_of((struct scene){.count = 3});
     struct gv_report_overview overview = DECODED(overview, json);
-    json_t *seen = json_pack("[o]", gv_observation_new(id, "w", ""));
-    const json_t *doctor = json_array_get(seen, 0);
-    struct gv_judge node;
-    struct gv_judge status;
-    gv_judge_init(&node, json_object(), json_object_get(json, "nodes"));
-    gv_judge_init(&status, json_object(), json_object_get(json, "nodes"));
-    gv_findings_add_observed(node.findings, id, "Worker", seen);
-    gv_judge_conclude(memory(), &node, false, &overview);
-    struct gv_report_finding_list list = gv_judge_list(memory(), &status, &overview);
+    struct gv_report_observation_list seen = {};
+    gv_observe(memory(), &seen, id, "w", "");
+    const struct gv_report_observation *doctor = seen.items;
+    struct gv_findings node = judged(json_object_get(json, "nodes"));
+    struct gv_findings status = judged(json_object_get(json, "nodes"));
+    gv_findings_add_observed(&node, id, "Worker", &seen);
+    gv_judge_conclude(&node, false, &overview);
+    struct gv_report_finding_list list = gv_judge_list(&status, &overview);
     CU_ASSERT_EQUAL_FATAL(overview.alarms.count, 1);
     const struct gv_report_finding *shown = overview.alarms.items;
     /* What a node could not compare, `status` has compared. */
     CU_ASSERT_EQUAL(are_equal(&list, &overview.alarms), id != GV_FINDING_NOT_COMPARED);
     CU_ASSERT_EQUAL(strcmp(overview.state, "degraded") == 0,
                     gv_catalogue[id].impact <= GV_IMPACT_FAULT);
-    GV_ASSERT_CONTAINS(gv_json_text(doctor, "problem"), shown->title);
-    GV_ASSERT_CONTAINS(shown->remedy, gv_json_text(doctor, "remedy"));
-    CU_ASSERT_STRING_EQUAL(shown->evidence, gv_json_text(doctor, "lost"));
+    GV_ASSERT_CONTAINS(doctor->problem, shown->title);
+    GV_ASSERT_CONTAINS(shown->remedy, doctor->remedy);
+    CU_ASSERT_STRING_EQUAL(shown->evidence, doctor->lost);
     CU_ASSERT_STRING_EQUAL(shown->culprit, "Worker w.");
-    gv_judge_deinit(&status);
-    gv_judge_deinit(&node);
-    json_decref(seen);
 }
 
 static void the_views_agree_on_every_finding_of_the_catalogue(void)
@@ -196,10 +195,10 @@ static void the_views_agree_on_every_finding_of_the_catalogue(void)
 static void a_list_counts_the_texts_that_it_has_no_room_for(void)
 {
     for (int len = 1990; len < 2060; len++) {
-        json_t *texts = json_pack("[s, o, s]", "a", json_sprintf("%0*d", len, 0), "c");
-        GV_ASSERT_CONTAINS(gv_json_join(texts, 2).text,
+        struct gv_report_line items[] = {{"a"}, {gv_report_print(memory(), "%0*d", len, 0)}, {"c"}};
+        const struct gv_report_line_list texts = {.items = items, .count = 3};
+        GV_ASSERT_CONTAINS(gv_report_join(memory(), &texts, 2),
                            len <= 2007 ? "0 and 1 more" : "a and 2 more");
-        json_decref(texts);
     }
 }
 

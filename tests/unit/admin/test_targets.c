@@ -41,16 +41,17 @@ static const char *judge(const struct gv_report_ttft_estimate *estimate)
 {
     static char text[2000];
     struct gv_report_attainment_list attainment = take();
-    json_t *findings = json_object();
+    struct gv_findings findings = {.memory = memory()};
     GV_EACH (model, attainment) {
         model->estimate = estimate;
     }
-    gv_findings_of_targets(findings, &attainment);
-    const json_t *found = json_object_iter_value(json_object_iter(findings));
-    (void)snprintf(text, sizeof text, "%s%s%s%s", gv_json_text(found, "title"),
-                   gv_json_text(found, "evidence"), gv_json_text(found, "culprit"),
-                   gv_json_text(found, "remedy"));
-    json_decref(findings);
+    gv_findings_of_targets(&findings, &attainment);
+    text[0] = '\0';
+    if (findings.list.count > 0) {
+        const struct gv_report_finding *found = &findings.list.items[0].finding;
+        (void)snprintf(text, sizeof text, "%s%s%s%s", found->title, found->evidence,
+                       gv_or_empty(found->culprit), found->remedy);
+    }
     return text;
 }
 

@@ -18,20 +18,6 @@ from .notation import (
 )
 from .workers import NODE
 
-SCHEMAS = {
-    "Finding": record(
-        "One problem of one engine, worker, node or limit.",
-        level=word("finding, untried, note", "`untried` says nothing about flags. No setting fixes a `note`."),
-        check=text("What was checked, such as `key`, `cached_tokens`, `continuation` or `limits`."),
-        problem=text(),
-        lost=text("What does not work because of it."),
-        remedy=text(),
-        flag=nullable(text("The flag of the engine, or the option of the nodes, that the remedy is about.")),
-        subject=text("What has the problem, such as the URL of an engine."),
-        detail=text("What was seen there."),
-    ),
-}
-
 ENGINE = record(
     url=text(),
     kind=text(),
