@@ -5,6 +5,7 @@
 #include "grapevine/routing/estimation/residency.h"
 #include "grapevine/routing/health/not_now.h"
 #include "grapevine/routing/health/outlier.h"
+#include "grapevine/routing/placement/sides.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/admission/admit.h"
 #include "routing/admission/swap_accounting.h"
@@ -131,14 +132,6 @@ static uint32_t sibling_load(const struct gv_placement *placement, const struct 
     return others > 0 ? (uint32_t)others : 0;
 }
 
-/* With Mooncake, decode must know which rank has prefilled. */
-static bool needs_rank(const struct gv_eligibility *search)
-{
-    const char *protocol = search->query->plan->pd_protocol;
-    return gv_eligibility_pool(search) == GV_POOL_PREFILL && protocol != NULL &&
-           strcmp(protocol, "vllm-mooncake") == 0;
-}
-
 /* Keep those of the first `count` of placement->eligible that are below their queue limit, and
  * return their number. If there is none that computes, all stay, and admission holds the request.
  */
@@ -173,8 +166,9 @@ static enum gv_pick_result decide(const struct gv_eligibility *search,
     struct gv_decision *decision = &reservation->decision;
     struct gv_policy *policy =
         policy_of(search->placement, gv_eligibility_pool(search), search->query->routing_key);
-    uint32_t count =
-        gv_eligibility_candidates(search, gv_policy_uses_prefix(policy) || needs_rank(search));
+    bool needs_rank =
+        gv_sides_needs_rank(gv_eligibility_pool(search), search->query->plan->pd_protocol);
+    uint32_t count = gv_eligibility_candidates(search, gv_policy_uses_prefix(policy) || needs_rank);
     count = keep_with_room(search, count);
     struct gv_policy_request request = request_of(search, count);
     gv_policy_decide(policy, &request, decision);
