@@ -138,8 +138,8 @@ void gv_info_api_readiness(const struct gv_admin_parts *, const struct gv_admin_
 struct gv_fan_out *gv_engine_metrics_api_get(const struct gv_admin_parts *,
                                              const struct gv_admin_request *, struct gv_response *);
 /* loads_summary.c */
-/** The answer of /get_loads. `workers` is moved into it: one object for each reply of `fan_out`. */
-json_t *gv_loads_summary(const struct gv_fan_out *fan_out, json_t *workers);
+/** Make the response of /get_loads from the replies of the engines. */
+void gv_loads_summary_finish(struct gv_fan_out *fan_out, struct gv_response *response);
 /* engine_api.c */
 struct gv_fan_out *gv_engine_api_model_info(const struct gv_admin_parts *,
                                             const struct gv_admin_request *, struct gv_response *);
@@ -246,8 +246,5 @@ void gv_workers_api_drain(const struct gv_admin_parts *, const struct gv_admin_r
 /** The last load report of the worker's engine, with its age. false: there is none. */
 bool gv_engine_report_find(const struct gv_admin_parts *parts, const struct gv_worker *worker,
                            struct gv_report_engine_load *load);
-
-/** A worker as the reference product's WorkerInfo. A new reference, or NULL. */
-json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_worker *worker);
 
 #endif

@@ -48,7 +48,9 @@ static bool is_reserved(const struct gv_worker *worker)
     return worker->index == GV_WORKERS_MAX;
 }
 
-json_t *gv_jobs_status(const struct gv_admin_parts *parts, const struct gv_worker *worker)
+const struct gv_report_job_status *gv_jobs_status(struct gv_report_memory *memory,
+                                                  const struct gv_admin_parts *parts,
+                                                  const struct gv_worker *worker)
 {
     static const struct {
         const char *type; /* NULL: no change is under way */
@@ -64,11 +66,12 @@ json_t *gv_jobs_status(const struct gv_admin_parts *parts, const struct gv_worke
         strcmp(worker->reason, GV_MESH_REASON_DRAINED) == 0) {
         return NULL;
     }
-    uint64_t at_ms = job != NULL ? job->at_wall_ms : parts->started_wall_ms;
-    const char *message =
-        worker->reason[0] != '\0' ? worker->reason : by_state[worker->state].default_message;
-    return json_pack("{s:s, s:s, s:s, s:s, s:I}", "job_type", by_state[worker->state].type,
-                     "worker_url", worker->url, "status",
-                     is_reserved(worker) ? "pending" : by_state[worker->state].status, "message",
-                     message, "timestamp", (json_int_t)(at_ms / 1000));
+    struct gv_report_job_status status = {
+        .job_type = by_state[worker->state].type,
+        .worker_url = worker->url,
+        .status = is_reserved(worker) ? "pending" : by_state[worker->state].status,
+        .message =
+            worker->reason[0] != '\0' ? worker->reason : by_state[worker->state].default_message,
+        .timestamp = (job != NULL ? job->at_wall_ms : parts->started_wall_ms) / 1000};
+    return GV_REPORT_COPY(memory, &status);
 }

@@ -4,7 +4,7 @@
  * A change of /workers is accepted before the registry has it. Its progress mostly follows from the
  * worker's state, on every node. This file adds what the registry does not know: when the change
  * was accepted, and workers that it does not have yet. Only the newest GV_JOBS_MAX are kept. Used
- * by workers_api.c and server.c, on the service thread.
+ * by workers_api.c, worker_info.c and server.c, on the service thread.
  */
 #ifndef GV_ADMIN_JOBS_H
 #define GV_ADMIN_JOBS_H
@@ -32,8 +32,10 @@ struct gv_jobs {
  * "RemoveWorker". */
 void gv_jobs_add(struct gv_jobs *jobs, const char *type, const struct gv_worker *worker);
 
-/** The change that is under way for this worker. A new reference, or NULL: there is none. */
-json_t *gv_jobs_status(const struct gv_admin_parts *parts, const struct gv_worker *worker);
+/** The change that is under way for this worker, from which it borrows. NULL: there is none. */
+const struct gv_report_job_status *gv_jobs_status(struct gv_report_memory *memory,
+                                                  const struct gv_admin_parts *parts,
+                                                  const struct gv_worker *worker);
 
 /** Fill `worker` when one with this id was accepted and is not in the registry yet; else false. */
 bool gv_jobs_find_reserved(const struct gv_jobs *jobs, const char *id, struct gv_worker *worker);

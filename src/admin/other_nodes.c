@@ -150,20 +150,19 @@ static const char *advice_for(const struct gv_fan_out_reply *reply)
                : "see its log";
 }
 
-json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct gv_other_node *node,
-                            char why[GV_OTHER_NODES_WHY_BYTES])
+json_t *gv_other_nodes_read(struct gv_report_memory *memory, const struct gv_fan_out_reply *reply,
+                            const struct gv_other_node *node, char why[GV_OTHER_NODES_WHY_BYTES])
 {
     struct gv_slice body = gv_buf_slice(&reply->body);
-    json_t *json = gv_fan_out_reply_is_ok(reply)
-                       ? json_loadb((const char *)body.data, body.len, 0, NULL)
-                       : NULL;
-    const char *name = json_string_value(json_object_get(json, "node"));
+    json_t *json =
+        gv_fan_out_reply_is_ok(reply)
+            ? gv_report_keep(memory, json_loadb((const char *)body.data, body.len, 0, NULL))
+            : NULL;
     /* Nodes that all advertise one load balancer must not count each other twice. */
-    if (name != NULL && strcmp(name, node->member.name) == 0) {
+    if (strcmp(GV_REPORT_DECODE(memory, responder, json).node, node->member.name) == 0) {
         return json;
     }
     char result[64];
-    json_decref(json);
     gv_fan_out_reply_describe(reply, result);
     (void)snprintf(why, GV_OTHER_NODES_WHY_BYTES, "%s (%s: %s)", advice_for(reply),
                    node->member.http_url, result);
@@ -173,46 +172,43 @@ json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct g
 /* ---- orders ---- */
 
 /* Why `node` has not made the change; "" if it has, or is dead. Takes its reply off `*replies`. */
-static const char *find_failure(const struct gv_other_node *node,
-                                const struct gv_fan_out_reply **replies,
-                                char why[GV_OTHER_NODES_WHY_BYTES])
+static const char *find_failure(struct gv_report_memory *memory, const struct gv_other_node *node,
+                                const struct gv_fan_out_reply **replies)
 {
     if (node->why_not_asked != NULL) {
         return node->why_not_asked;
     }
-    why[0] = '\0';
-    json_decref(gv_other_nodes_read((*replies)++, node, why));
-    return why;
+    char why[GV_OTHER_NODES_WHY_BYTES] = "";
+    (void)gv_other_nodes_read(memory, (*replies)++, node, why);
+    return gv_report_string(memory, why);
 }
 
 static void finish_telling(struct gv_fan_out *fan_out, struct gv_response *response)
 {
+    struct gv_report_memory *memory = &response->memory;
     const struct gv_other_nodes *nodes = fan_out->plan.state;
-    json_t *report = fan_out->plan.notes;
     const struct gv_fan_out_reply *reply = fan_out->replies;
-    json_t *done = json_pack("[s]", fan_out->parts->shared->node_name);
-    json_t *failed = json_array();
+    struct gv_report_told_nodes told = {};
+    gv_report_add_line(memory, &told.nodes, fan_out->parts->shared->node_name);
     for (uint32_t i = 0; i < nodes->count; i++) {
         const struct gv_other_node *node = &nodes->nodes[i];
-        char text[GV_OTHER_NODES_WHY_BYTES];
-        const char *why = find_failure(node, &reply, text);
+        const char *why = find_failure(memory, node, &reply);
         if (why[0] != '\0') {
-            json_array_append_new(failed,
-                                  json_pack("{s:s, s:s}", "node", node->member.name, "error", why));
+            struct gv_report_failed_node failed = {.node = node->member.name, .error = why};
+            GV_REPORT_APPEND(memory, &told.failed_nodes, &failed);
             /* Event: Another node has not taken an abort or the end of a session that this node has
              * passed on. The requests that are queued there are still served. */
             gv_log(GV_LOG_WARN, "admin.node_failed", GV_STR("peer", node->member.name),
                    GV_STR("path", fan_out->plan.path), GV_STR("why", why));
         } else if (node->why_not_asked == NULL) {
-            json_array_append_new(done, json_string(node->member.name));
+            gv_report_add_line(memory, &told.nodes, node->member.name);
         }
     }
-    json_object_set_new(report, "nodes", done);
-    if (json_array_size(failed) > 0) {
-        json_object_set(report, "failed_nodes", failed);
-    }
-    json_decref(failed);
-    gv_response_json(response, gv_other_nodes_have_failed(report) ? 206 : 200, json_incref(report));
+    json_t *report = fan_out->plan.notes;
+    bool is_added =
+        json_object_update_new(report, GV_REPORT_ENCODE(memory, told_nodes, &told)) == 0;
+    gv_response_json(response, told.failed_nodes.count > 0 ? 206 : 200,
+                     is_added ? json_incref(report) : nullptr);
 }
 
 struct gv_fan_out *gv_other_nodes_tell(const struct gv_admin_parts *parts,

@@ -43,17 +43,16 @@ struct gv_fan_out *gv_other_nodes_ask(const struct gv_admin_parts *parts,
                                       struct gv_other_nodes *nodes, struct gv_fan_out_plan plan,
                                       struct gv_response *response);
 
-/** The JSON with which `node` has replied, which names it as "node"; a new reference. NULL: `why`
- * says what went wrong. */
-json_t *gv_other_nodes_read(const struct gv_fan_out_reply *reply, const struct gv_other_node *node,
-                            char why[GV_OTHER_NODES_WHY_BYTES]);
+/** The JSON with which `node` has replied, which names it as a `responder`; `memory` owns it. NULL:
+ * `why` says what went wrong. */
+json_t *gv_other_nodes_read(struct gv_report_memory *memory, const struct gv_fan_out_reply *reply,
+                            const struct gv_other_node *node, char why[GV_OTHER_NODES_WHY_BYTES]);
 
 /* A change that the caller has made at this node, and that all others are to make too. */
 struct gv_node_order {
     const char *path;     /* of a POST */
     struct gv_slice body; /* JSON */
-    /* Borrowed, an object. At the end it has "nodes", the names of those that have made the change,
-     * and "failed_nodes" if there are any. The response is this object. */
+    /* Borrowed, an object. At the end it gets the fields of `told_nodes`, and is the response. */
     json_t *report;
 };
 
@@ -61,11 +60,5 @@ struct gv_node_order {
 struct gv_fan_out *gv_other_nodes_tell(const struct gv_admin_parts *parts,
                                        const struct gv_admin_request *request,
                                        struct gv_node_order order, struct gv_response *response);
-
-/** Does the report of an order name a node that has failed? false for NULL. */
-static inline bool gv_other_nodes_have_failed(const json_t *report)
-{
-    return json_object_get(report, "failed_nodes") != NULL;
-}
 
 #endif

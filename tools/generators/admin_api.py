@@ -36,7 +36,6 @@ SCHEMAS = {
     **requests.SCHEMAS,
     **reports.SCHEMAS,
     **sessions.SCHEMAS,
-    **training.SCHEMAS,
 }
 
 INTRODUCTION = """\

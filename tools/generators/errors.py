@@ -14,8 +14,10 @@ from generators.c_source import refuse, sentence, sources, string, x_rows
 from generators.page import Tree, heading, paragraph, table
 
 DESCRIPTION = re.compile(r"(\w+)(?: \((.+?)\))?: (.+) Remedy: (.+)")
-# gv_response_error(), and JSON that is written by json_pack() or as text.
-SENT = re.compile(r'\bgv_response_error\(\s*response,([^,]+),\s*"(\w+)"|"code",\s*"(\w+)"|\\"code\\":\\"(\w+)\\"')
+# gv_response_error(), the field of a report, and JSON that is written by json_pack() or as text.
+SENT = re.compile(
+    r'\bgv_response_error\(\s*response,([^,]+),\s*"(\w+)"|(?:"code",|\.code =)\s*"(\w+)"|\\"code\\":\\"(\w+)\\"'
+)
 
 INTRODUCTION = """Look up the `code` of an error that a node has sent.
 [troubleshooting.md](../monitor/troubleshooting.md)

@@ -16,21 +16,20 @@
 
 /* ---- what the workers did ---- */
 
-static json_t *describe(const struct gv_fan_out_reply *reply, json_t *answer)
+static struct gv_report_call_reply describe(struct gv_report_memory *memory,
+                                            const struct gv_fan_out_reply *reply)
 {
-    json_t *worker = json_pack("{s:s, s:s}", "worker", reply->worker->url, "id", reply->worker->id);
+    struct gv_report_call_reply report = {
+        .worker = reply->worker->url,
+        .id = reply->worker->id,
+        .answer = gv_report_keep(memory, gv_fan_out_reply_answer(reply)),
+        .advice = gv_fan_out_reply_advice(reply)};
     if (reply->cause == GV_CAUSE_NONE) {
-        json_object_set_new(worker, "status", json_integer(reply->status));
+        report.status = gv_known_count(reply->status);
     } else {
-        json_object_set_new(worker, "error", json_string(gv_cause_name(reply->cause)));
+        report.error = gv_cause_name(reply->cause);
     }
-    if (answer != NULL) {
-        json_object_set(worker, "answer", answer);
-    }
-    if (gv_fan_out_reply_advice(reply) != NULL) {
-        json_object_set_new(worker, "advice", json_string(gv_fan_out_reply_advice(reply)));
-    }
-    return worker;
+    return report;
 }
 
 /* After this time, no node refuses a new adapter by an old list of models (see model_wait.h in the
@@ -54,58 +53,58 @@ static uint16_t status_of(const struct gv_fan_out *fan_out, uint32_t done)
     return done == fan_out->reply_count ? 200 : alike ? first : 502;
 }
 
-/* Add the error in the form that clients of OpenAI's API look for. */
-static void add_error(const struct gv_fan_out *fan_out, const char *message, json_t *json)
+static const struct gv_report_call_error *describe_error(struct gv_report_memory *memory,
+                                                         const struct gv_fan_out *fan_out,
+                                                         const char *message)
 {
-    char text[320];
     const struct gv_fan_out_reply *failed = fan_out->replies;
     while (gv_fan_out_reply_is_ok(failed)) {
         failed += 1;
     }
     char what[64];
     gv_fan_out_reply_describe(failed, what);
-    (void)snprintf(text, sizeof text, "%s; the first that did not: worker %s, %s", message,
-                   failed->worker->id, what);
+    const char *text = gv_report_print(memory, "%s; the first that did not: worker %s, %s", message,
+                                       failed->worker->id, what);
+    struct gv_report_call_error error = {.message = text, .type = "server_error"};
     /* Error workers_failed (502, or the workers'): A request for all workers has failed at some.
      * The body has OpenAI's form, and lists each worker's response. Remedy: Fix these workers, and
      * repeat the request. */
-    json_object_set_new(json, "error",
-                        json_pack("{s:s, s:s, s:s, s:n}", "message", text, "type", "server_error",
-                                  "code", "workers_failed", "param"));
+    error.code = "workers_failed";
+    return GV_REPORT_COPY(memory, &error);
+}
+
+/* The object with which all workers have responded; NULL: there is none. */
+static json_t *find_common_answer(struct gv_report_call_reply_list workers)
+{
+    json_t *common = workers.count > 0 ? workers.items[0].answer : nullptr;
+    GV_EACH (worker, workers) {
+        common = json_equal(common, worker->answer) ? common : nullptr;
+    }
+    return json_is_object(common) ? common : nullptr;
 }
 
 static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
 {
-    json_t *workers = json_array();
-    json_t *common = NULL;
-    bool has_common = true;
+    struct gv_report_memory *memory = &response->memory;
+    struct gv_report_call_replies report = {.told = gv_rollouts_api_told_nodes(memory, fan_out)};
     uint32_t done = 0;
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
-        const struct gv_fan_out_reply *reply = &fan_out->replies[i];
-        json_t *answer = gv_fan_out_reply_answer(reply);
-        if (gv_fan_out_reply_is_ok(reply)) {
-            done += 1;
-        }
-        has_common =
-            has_common && json_is_object(answer) && (common == NULL || json_equal(common, answer));
-        common = common == NULL ? json_incref(answer) : common;
-        json_array_append_new(workers, describe(reply, answer));
-        json_decref(answer);
+        struct gv_report_call_reply worker = describe(memory, &fan_out->replies[i]);
+        GV_REPORT_APPEND(memory, &report.workers, &worker);
+        done += gv_fan_out_reply_is_ok(&fan_out->replies[i]);
     }
-    char message[128];
     bool is_complete = done == fan_out->reply_count;
-    (void)snprintf(message, sizeof message, "%u of %u workers did it", (unsigned)done,
-                   (unsigned)fan_out->reply_count);
-    json_t *json = is_complete && has_common && done > 0 ? json_copy(common) : json_object();
-    if (!is_complete) {
-        add_error(fan_out, message, json);
+    report.message = gv_report_print(memory, "%u of %u workers did it", (unsigned)done,
+                                     (unsigned)fan_out->reply_count);
+    report.error = is_complete ? nullptr : describe_error(memory, fan_out, report.message);
+    json_t *common = is_complete ? find_common_answer(report.workers) : nullptr;
+    json_t *json = common != nullptr ? json_copy(common) : json_object();
+    if (json_object_update_new(json, GV_REPORT_ENCODE(memory, call_replies, &report)) != 0) {
+        json_decref(json);
+        json = nullptr;
     }
-    json_object_set_new(json, "message", json_string(message));
-    json_object_set_new(json, "workers", workers);
-    json_decref(common);
-    bool has_all_nodes = gv_rollouts_api_describe_nodes(fan_out, json);
-    gv_response_json(response, is_complete && !has_all_nodes ? 206 : status_of(fan_out, done),
-                     json);
+    bool lacks_nodes = report.told.failed_nodes.count > 0;
+    gv_response_json(response, is_complete && lacks_nodes ? 206 : status_of(fan_out, done), json);
 }
 
 /* ---- which workers ---- */

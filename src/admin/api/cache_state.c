@@ -3,7 +3,6 @@
 
 #include "grapevine/routing/estimation/worker_totals.h"
 #include "grapevine/routing/workers/labels.h"
-#include <stdio.h>
 
 #define EMPTIED_SHOWN_S 600u /* so long an emptied cache is a part of the reason */
 
@@ -18,12 +17,6 @@ static const struct {
     [GV_EVENTS_DECISIVE] = {"decisive", ""},
 };
 
-static void set_number(json_t *json, const char *name, uint64_t value)
-{
-    json_object_set_new(json, name,
-                        json_integer(value < INT64_MAX ? (json_int_t)value : INT64_MAX));
-}
-
 static uint32_t age_s(uint32_t stamp)
 {
     uint32_t now_s = gv_stamp_from_wall_ms(gv_clock_wall_ms());
@@ -31,19 +24,20 @@ static uint32_t age_s(uint32_t stamp)
 }
 
 /* What the worker's KV cache events say. Only the node that listens to it knows that. */
-static json_t *events_json(const struct gv_cache_events *events)
+static const struct gv_report_kv_events *describe_events(struct gv_report_memory *memory,
+                                                         const struct gv_cache_events *events)
 {
     uint64_t now_ms = gv_clock_us() / 1000;
-    json_t *json = json_object();
-    set_number(json, "age_ms", now_ms > events->heard_at_ms ? now_ms - events->heard_at_ms : 0);
-    set_number(json, "device_tokens", events->tokens[GV_TIER_DEVICE]);
-    set_number(json, "host_tokens", events->tokens[GV_TIER_HOST]);
-    set_number(json, "disk_tokens", events->tokens[GV_TIER_DISK]);
-    json_object_set_new(json, "backlogged", json_boolean(events->is_backlogged));
+    struct gv_report_kv_events report = {
+        .age_ms = now_ms > events->heard_at_ms ? now_ms - events->heard_at_ms : 0,
+        .device_tokens = events->tokens[GV_TIER_DEVICE],
+        .host_tokens = events->tokens[GV_TIER_HOST],
+        .disk_tokens = events->tokens[GV_TIER_DISK],
+        .backlogged = events->is_backlogged};
     if (events->watermark != 0) {
-        set_number(json, "forgets_after_s", age_s(events->watermark));
+        report.forgets_after_s = gv_known_count(age_s(events->watermark));
     }
-    return json;
+    return GV_REPORT_COPY(memory, &report);
 }
 
 /* The events of all ranks together. The age is that of the latest, and the rank that drops prefixes
@@ -76,12 +70,12 @@ static uint32_t last_emptied_at(struct gv_tries *tries, const struct gv_worker *
 }
 
 /* Where the size of a cache is known from, and in words, what follows from that. */
-static void set_reason(json_t *json, const struct gv_load_belief *belief, bool is_off,
-                       uint32_t emptied_at)
+static void set_reason(struct gv_report_memory *memory, const struct gv_load_belief *belief,
+                       bool is_off, uint32_t emptied_at, struct gv_report_worker_cache *cache)
 {
     const char *source = "answers";
     const char *reason;
-    char emptied[80] = "";
+    const char *emptied = "";
     if (is_off) {
         source = "told";
         reason = "the engine says that its prefix cache is off";
@@ -108,38 +102,32 @@ static void set_reason(json_t *json, const struct gv_load_belief *belief, bool i
         reason = "nothing contradicts what the engine reports";
     }
     if (emptied_at != 0 && age_s(emptied_at) < EMPTIED_SHOWN_S) {
-        (void)snprintf(emptied, sizeof emptied, "; emptied %u s ago by a flush, restart or removal",
-                       (unsigned)age_s(emptied_at));
+        emptied = gv_report_print(memory, "; emptied %u s ago by a flush, restart or removal",
+                                  (unsigned)age_s(emptied_at));
     }
-    json_object_set_new(json, "capacity_source", json_string(source));
-    json_object_set_new(
-        json, "capacity_reason",
-        json_sprintf("%s%s%s", reason, event_states[belief->events].remark, emptied));
+    cache->capacity_source = source;
+    cache->capacity_reason =
+        gv_report_print(memory, "%s%s%s", reason, event_states[belief->events].remark, emptied);
 }
 
-static json_t *tiers_json(struct gv_tier_ends ends, uint64_t capacity,
-                          const struct gv_load_belief *belief)
+static struct gv_report_cache_tier_list describe_tiers(struct gv_report_memory *memory,
+                                                       struct gv_tier_ends ends, uint64_t capacity,
+                                                       const struct gv_load_belief *belief)
 {
-    json_t *json = json_array();
+    struct gv_report_cache_tier_list tiers = {};
     uint64_t begin = 0;
     for (enum gv_tier tier = GV_TIER_DEVICE; tier < GV_TIER_COUNT; tier++) {
         uint64_t end = tier < GV_TIER_DISK ? ends.blocks[tier] : 0;
         end = end > 0 && end < capacity ? end : capacity;
         if (end > begin) {
-            json_t *one = json_pack("{s:s, s:f}", "tier", gv_tier_name(tier), "load_cost",
-                                    belief->tier_costs[tier]);
-            set_number(one, "size_blocks", end - begin);
-            json_array_append_new(json, one);
+            struct gv_report_cache_tier one = {.tier = gv_tier_name(tier),
+                                               .load_cost = belief->tier_costs[tier],
+                                               .size_blocks = end - begin};
+            GV_REPORT_APPEND(memory, &tiers, &one);
             begin = end;
         }
     }
-    return json;
-}
-
-/* A count of 0 is not known. */
-static json_t *count_json(double count)
-{
-    return count >= 1 ? json_integer(llround(count)) : json_null();
+    return tiers;
 }
 
 /* The size is a multiple of the largest tier that the engine reports. Converting the blocks of the
@@ -155,70 +143,75 @@ static double cache_tokens_of(const struct gv_proxy_shared *shared, const struct
            GV_TRUST_FULL;
 }
 
-static json_t *estimates_json(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
-                              const struct gv_load_belief *belief, bool has_cache)
+static struct gv_report_engine_estimates describe_estimates(const struct gv_proxy_shared *shared,
+                                                            const struct gv_worker *worker,
+                                                            const struct gv_load_belief *belief,
+                                                            bool has_cache)
 {
     struct gv_cache_told engine = gv_engine_cache_told(gv_load_cache(shared->load, worker->index));
     double tokens = has_cache ? cache_tokens_of(shared, worker, belief, engine.host_tokens) : 0;
     double prefill = 1000 * belief->service.prefill_bytes_per_ms / belief->bytes_per_token;
     struct gv_batch_limit total = gv_worker_total_batch_limit(shared->load, worker);
-    uint32_t limit = total.requests;
+    uint32_t limit = total.requests != GV_LOAD_SLOTS_UNKNOWN ? total.requests : 0;
     enum gv_source source = belief->is_uncached ? GV_SOURCE_MEASURED : belief->cache_source;
-    json_t *cache =
-        json_pack("{s:I, s:o, s:s}", "tokens", (json_int_t)llround(tokens), "block_tokens",
-                  count_json(engine.block_tokens), "source", gv_source_name(source));
-    json_t *batch =
-        json_pack("{s:o, s:s}", "requests", count_json(limit != GV_LOAD_SLOTS_UNKNOWN ? limit : 0),
-                  "source", total.is_by_memory ? "memory" : gv_source_name(total.source));
-    json_t *speed = json_pack(
-        "{s:I, s:f, s:s}", "prefill_tokens_per_s", (json_int_t)llround(prefill), "output_token_ms",
-        belief->service.token_ms, "source", gv_source_name(belief->speed_source));
-    return json_pack("{s:o, s:o, s:o}", "cache_size", cache, "batch_limit", batch, "speed", speed);
+    return (struct gv_report_engine_estimates){
+        .cache_size = {.tokens = (uint64_t)llround(tokens),
+                       .block_tokens = {engine.block_tokens, engine.block_tokens > 0},
+                       .source = gv_source_name(source)},
+        .batch_limit = {.requests = {limit, limit > 0},
+                        .source = total.is_by_memory ? "memory" : gv_source_name(total.source)},
+        .speed = {.prefill_tokens_per_s = (uint64_t)llround(prefill),
+                  .output_token_ms = belief->service.token_ms,
+                  .source = gv_source_name(belief->speed_source)}};
 }
 
-static json_t *store_json(struct gv_store store, struct gv_slice label)
+static const struct gv_report_kv_store *describe_store(struct gv_report_memory *memory,
+                                                       struct gv_store store, struct gv_slice label)
 {
     if (store.kind == GV_STORE_NONE) {
-        return json_null();
+        return nullptr;
     }
-    json_t *name =
-        store.kind == GV_STORE_NAMED ? json_stringn((const char *)label.data, label.len) : NULL;
-    return json_pack("{s:o?, s:s, s:f, s:b, s:b}", "name", name, "kind",
-                     gv_store_kind_name(store.kind), "cost", store.cost, "measured",
-                     store.is_measured, "works", gv_store_works(store));
+    struct gv_report_kv_store report = {.kind = gv_store_kind_name(store.kind),
+                                        .cost = store.cost,
+                                        .measured = store.is_measured,
+                                        .works = gv_store_works(store)};
+    if (store.kind == GV_STORE_NAMED && label.data != nullptr) {
+        report.name = gv_report_print(memory, "%.*s", (int)label.len, (const char *)label.data);
+    }
+    return GV_REPORT_COPY(memory, &report);
 }
 
-void gv_cache_state_add_rank(json_t *json, const struct gv_proxy_shared *shared,
-                             const struct gv_worker *worker)
+struct gv_report_cache_evidence gv_cache_state_evidence(struct gv_report_memory *memory,
+                                                        const struct gv_proxy_shared *shared,
+                                                        const struct gv_worker *worker)
 {
     struct gv_load_belief belief = gv_load_belief(shared->load, worker->index);
     struct gv_cache_events events = sum_events(shared->load, worker);
-    json_object_set_new(json, "trust", json_real((double)belief.trust_permille / GV_TRUST_FULL));
-    json_object_set_new(json, "kv_events_state", json_string(event_states[belief.events].name));
-    if (events.heard_at_ms > 0) {
-        json_object_set_new(json, "kv_events", events_json(&events));
-    }
+    return (struct gv_report_cache_evidence){
+        .trust = (double)belief.trust_permille / GV_TRUST_FULL,
+        .kv_events_state = event_states[belief.events].name,
+        .kv_events = events.heard_at_ms > 0 ? describe_events(memory, &events) : nullptr};
 }
 
-void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
-                        const struct gv_worker *worker)
+struct gv_report_worker_cache gv_cache_state_describe(struct gv_report_memory *memory,
+                                                      const struct gv_proxy_shared *shared,
+                                                      const struct gv_worker *worker)
 {
     uint32_t index = worker->index;
     struct gv_load_belief belief = gv_load_belief(shared->load, index);
-    gv_cache_state_add_rank(json, shared, worker);
     bool is_off = gv_load_is_cache_off(shared->load, index);
-    set_reason(json, &belief, is_off, last_emptied_at(shared->tries, worker));
-    json_object_set_new(json, "prefix_caching", json_boolean(!belief.is_uncached && !is_off));
-    set_number(json, "prefill_bytes_per_s", (uint64_t)(belief.service.prefill_bytes_per_ms * 1000));
-    json_object_set_new(json, "prefill_speed_assumed", json_boolean(!belief.has_prefill_speed));
-    json_object_set_new(json, "capacity_assumed",
-                        json_boolean(belief.is_unsized && !belief.is_sized));
-    json_object_set_new(json, "cache_tiers",
-                        tiers_json(gv_tries_tiers(shared->tries, index),
-                                   gv_tries_worker_capacity(shared->tries, index), &belief));
-    json_object_set_new(json, "kv_store",
-                        store_json(gv_store_of(shared->load, gv_worker_store_index(worker)),
-                                   gv_worker_label(worker, GV_LABEL_KV_STORE)));
-    json_object_set_new(json, "estimates",
-                        estimates_json(shared, worker, &belief, !belief.is_uncached && !is_off));
+    bool has_cache = !belief.is_uncached && !is_off;
+    struct gv_report_worker_cache cache = {
+        .evidence = gv_cache_state_evidence(memory, shared, worker),
+        .prefix_caching = has_cache,
+        .prefill_bytes_per_s = (uint64_t)(belief.service.prefill_bytes_per_ms * 1000),
+        .prefill_speed_assumed = !belief.has_prefill_speed,
+        .capacity_assumed = belief.is_unsized && !belief.is_sized,
+        .cache_tiers = describe_tiers(memory, gv_tries_tiers(shared->tries, index),
+                                      gv_tries_worker_capacity(shared->tries, index), &belief),
+        .kv_store = describe_store(memory, gv_store_of(shared->load, gv_worker_store_index(worker)),
+                                   gv_worker_label(worker, GV_LABEL_KV_STORE)),
+        .estimates = describe_estimates(shared, worker, &belief, has_cache)};
+    set_reason(memory, &belief, is_off, last_emptied_at(shared->tries, worker), &cache);
+    return cache;
 }

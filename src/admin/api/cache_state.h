@@ -1,5 +1,5 @@
 /*
- * cache_state.h - what the cluster concludes about a worker's KV cache, and why, as JSON.
+ * cache_state.h - what the cluster concludes about a worker's KV cache, and why.
  *
  * One thread: the service thread.
  */
@@ -8,12 +8,13 @@
 
 #include "admin/admin_internal.h"
 
-/** Add the fields about its cache to the object of a worker; see docs/reference/admin-api.md. */
-void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
-                        const struct gv_worker *worker);
+struct gv_report_worker_cache gv_cache_state_describe(struct gv_report_memory *memory,
+                                                      const struct gv_proxy_shared *shared,
+                                                      const struct gv_worker *worker);
 
-/** Add those of them that may differ between the ranks of an engine. `worker` may be a rank. */
-void gv_cache_state_add_rank(json_t *json, const struct gv_proxy_shared *shared,
-                             const struct gv_worker *worker);
+/** The part of that which may differ between the ranks of an engine. `worker` may be a rank. */
+struct gv_report_cache_evidence gv_cache_state_evidence(struct gv_report_memory *memory,
+                                                        const struct gv_proxy_shared *shared,
+                                                        const struct gv_worker *worker);
 
 #endif

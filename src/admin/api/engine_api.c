@@ -19,8 +19,6 @@
 #define GENERATE_TIMEOUT_MS 30000u
 #define FLUSH_TIMEOUT_MS    45000u
 #define FLUSH_WAIT_MAX_S    3600 /* that ?timeout= adds */
-#define USED_TOKENS_MAX                                                                            \
-    1000000000000 /* of one rank; a higher number is ignored, so that the sum cannot overflow */
 
 static const struct gv_allowlist all_models = {.restricts_engines = false};
 
@@ -247,45 +245,37 @@ static struct gv_fan_out *ask_all(const struct gv_admin_parts *parts,
 
 /* ---- /flush_cache ---- */
 
-static json_t *failure_of(const struct gv_fan_out_reply *reply)
-{
-    char what[64];
-    gv_fan_out_reply_describe(reply, what);
-    return json_pack("{s:s, s:s, s:o*, s:s*}", "worker", reply->worker->url, "error", what,
-                     "answer", gv_fan_out_reply_answer(reply), "advice",
-                     gv_fan_out_reply_advice(reply));
-}
-
 static void finish_flush(struct gv_fan_out *fan_out, struct gv_response *response)
 {
-    json_t *flushed_workers = json_array();
-    json_t *failed_workers = json_array();
+    struct gv_report_memory *memory = &response->memory;
+    struct gv_report_line_list successful = {.is_known = true};
+    struct gv_report_flushed report = {.total_http_workers = fan_out->reply_count,
+                                       .total_workers = fan_out->reply_count};
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         const struct gv_fan_out_reply *reply = &fan_out->replies[i];
         if (gv_fan_out_reply_is_ok(reply)) {
             gv_call_effects_forget_cache(fan_out->parts->shared, reply->worker);
-            json_array_append_new(flushed_workers, json_string(reply->worker->url));
+            gv_report_add_line(memory, &successful, reply->worker->url);
         } else {
-            json_array_append_new(failed_workers, failure_of(reply));
+            char what[64];
+            gv_fan_out_reply_describe(reply, what);
+            struct gv_report_flush_failure failure = {
+                .worker = reply->worker->url,
+                .error = gv_report_string(memory, what),
+                .answer = gv_report_keep(memory, gv_fan_out_reply_answer(reply)),
+                .advice = gv_fan_out_reply_advice(reply)};
+            GV_REPORT_APPEND(memory, &report.failed, &failure);
         }
     }
-    size_t flushed = json_array_size(flushed_workers);
-    bool is_complete = json_array_size(failed_workers) == 0;
-    char message[128];
-    (void)snprintf(message, sizeof message, "%zu of %u workers flushed their cache", flushed,
-                   (unsigned)fan_out->reply_count);
-    json_t *json = json_pack(
-        "{s:s, s:s, s:i, s:i, s:i, s:i, s:i}", "status",
-        is_complete ? "success" : "partial_success", "message", message, "workers_flushed",
-        (int)flushed, "total_http_workers", (int)fan_out->reply_count, "total_grpc_workers", 0,
-        "total_zmq_workers_skipped", 0, "total_workers", (int)fan_out->reply_count);
-    if (json != NULL && !is_complete) {
-        json_object_set(json, "successful", flushed_workers);
-        json_object_set(json, "failed", failed_workers);
+    bool is_complete = report.failed.count == 0;
+    report.status = is_complete ? "success" : "partial_success";
+    report.message = gv_report_print(memory, "%zu of %u workers flushed their cache",
+                                     successful.count, (unsigned)fan_out->reply_count);
+    report.workers_flushed = successful.count;
+    if (!is_complete) {
+        report.successful = successful;
     }
-    json_decref(flushed_workers);
-    json_decref(failed_workers);
-    gv_response_json(response, is_complete ? 200 : 206, json);
+    GV_RESPOND(response, is_complete ? 200 : 206, flushed, &report);
 }
 
 /* With ?timeout=SECONDS an engine waits that long for its requests to end before it answers. */
@@ -320,54 +310,6 @@ struct gv_fan_out *gv_engine_api_flush(const struct gv_admin_parts *parts,
 
 /* ---- /get_loads ---- */
 
-/* The sum over all ranks in a reply to /v1/loads or /get_load; -1: it has no such number. */
-static json_int_t used_tokens(const json_t *ranks)
-{
-    json_int_t sum = -1;
-    size_t at;
-    json_t *rank;
-    json_array_foreach(ranks, at, rank)
-    {
-        json_t *used = json_object_get(rank, "num_used_tokens");
-        used = used != NULL ? used : json_object_get(rank, "num_tokens");
-        json_int_t tokens = json_is_integer(used) ? json_integer_value(used) : -1;
-        if (tokens >= 0 && tokens <= USED_TOKENS_MAX) {
-            sum = (sum < 0 ? 0 : sum) + tokens;
-        }
-    }
-    return sum;
-}
-
-static json_t *load_of(const struct gv_fan_out_reply *reply)
-{
-    json_t *parsed =
-        gv_fan_out_reply_is_ok(reply) ? gv_engine_api_parse(gv_buf_slice(&reply->body)) : NULL;
-    json_t *ranks = json_is_array(parsed) ? parsed : json_object_get(parsed, "loads");
-    struct gv_report_engine_load report = {}; /* of the last load poll */
-    bool has_report = gv_engine_report_find(reply->fan_out->parts, reply->worker, &report);
-    json_int_t used = used_tokens(ranks);
-    used = used < 0 && !report.stale && report.used_tokens.is_known
-               ? (json_int_t)report.used_tokens.value
-               : used;
-    json_t *load =
-        json_pack("{s:s, s:I, s:o*}", "worker", reply->worker->url, "load", used, "engine",
-                  has_report ? GV_REPORT_ENCODE(nullptr, engine_load, &report) : nullptr);
-    if (load != NULL && ranks != NULL) {
-        json_object_set(load, "details", ranks);
-    }
-    json_decref(parsed);
-    return load;
-}
-
-static void finish_loads(struct gv_fan_out *fan_out, struct gv_response *response)
-{
-    json_t *workers = json_array();
-    for (uint32_t i = 0; i < fan_out->reply_count; i++) {
-        json_array_append_new(workers, load_of(&fan_out->replies[i]));
-    }
-    gv_response_json(response, 200, gv_loads_summary(fan_out, workers));
-}
-
 struct gv_fan_out *gv_engine_api_loads(const struct gv_admin_parts *parts,
                                        const struct gv_admin_request *request,
                                        struct gv_response *response)
@@ -376,7 +318,7 @@ struct gv_fan_out *gv_engine_api_loads(const struct gv_admin_parts *parts,
                                                 .path = "/v1/loads",
                                                 .second_path = "/get_load",
                                                 .timeout_ms = READ_TIMEOUT_MS,
-                                                .finish = finish_loads};
+                                                .finish = gv_loads_summary_finish};
     (void)request;
     return ask_all(parts, &plan, response);
 }

@@ -7,6 +7,7 @@
  * those do, but with the status 200.
  */
 #include "admin/api/all_workers_api.h"
+#include "admin/api/worker_info.h"
 #include "admin/api/worker_spec.h"
 #include "admin/json_input.h"
 #include "grapevine/api/path.h"
@@ -85,16 +86,15 @@ void gv_legacy_workers_api_list(const struct gv_admin_parts *parts,
     (void)request;
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     const struct gv_worker **workers =
-        gv_mem_new(GV_MEM_GENERAL, (view->count + 1) * sizeof *workers);
-    json_t *urls = workers != NULL ? json_array() : NULL;
+        gv_report_take(&response->memory, (view->count + 1) * sizeof *workers);
     uint32_t count = workers != NULL ? gv_all_workers_api_gather(view, NULL, workers) : 0;
+    struct gv_report_worker_urls list = {};
     for (uint32_t i = 0; i < count; i++) {
-        struct gv_slice url = gv_worker_engine_url(workers[i]->url);
         if (!gv_mesh_is_removed(workers[i])) {
-            json_array_append_new(urls, json_stringn((const char *)url.data, url.len));
+            gv_report_add_line(&response->memory, &list.urls,
+                               gv_worker_info_engine_url(&response->memory, workers[i]));
         }
     }
-    gv_mem_free(GV_MEM_GENERAL, workers);
     gv_registry_release(parts->shared->registry, view);
-    gv_response_json(response, 200, json_pack("{s:o}", "urls", urls));
+    GV_RESPOND(response, 200, worker_urls, &list);
 }

@@ -6,28 +6,26 @@
 
 #include <time.h>
 
-#define NUMBER_MAX 1e12 /* a higher number of an engine is ignored */
+/* A higher number of an engine is ignored, so that the sums cannot overflow. */
+#define NUMBER_MAX 1000000000000
 
-/* The numbers of a rank, by SGLang's names. */
-static const struct {
-    const char *name;
-    bool is_real;
-} fields[] = {{"num_running_reqs", false},
-              {"num_waiting_reqs", false},
-              {"num_waiting_uncached_tokens", false},
-              {"num_total_reqs", false},
-              {"num_used_tokens", false},
-              {"max_total_num_tokens", false},
-              {"token_usage", true},
-              {"gen_throughput", true},
-              {"cache_hit_rate", true},
-              {"utilization", true},
-              {"max_running_requests", false}};
-
-struct sums {
-    json_t *ranks; /* owned */
-    double running, waiting, total, usage, throughput, utilization;
-};
+/* The sum over all ranks in a reply to /v1/loads or /get_load; -1: it has no such number. */
+static int64_t used_tokens(const json_t *ranks)
+{
+    int64_t sum = -1;
+    size_t at;
+    json_t *rank;
+    json_array_foreach(ranks, at, rank)
+    {
+        json_t *used = json_object_get(rank, "num_used_tokens");
+        used = used != NULL ? used : json_object_get(rank, "num_tokens");
+        json_int_t tokens = json_is_integer(used) ? json_integer_value(used) : -1;
+        if (tokens >= 0 && tokens <= NUMBER_MAX) {
+            sum = (sum < 0 ? 0 : sum) + tokens;
+        }
+    }
+    return sum;
+}
 
 static double number(const json_t *object, const char *name)
 {
@@ -35,82 +33,93 @@ static double number(const json_t *object, const char *name)
     return value > 0 && value <= NUMBER_MAX ? value : 0;
 }
 
-/* What the last load poll has found, for engines without SGLang's path. */
-static json_t *rank_of_report(const json_t *load)
+/* A rank in the reply of SGLang, which may also write a count as a real number. */
+static struct gv_report_rank_load read_rank(const json_t *rank)
 {
-    const json_t *report = json_object_get(load, "engine");
-    double running = number(report, "running");
-    double waiting = number(report, "waiting");
-    return json_pack("{s:f, s:f, s:f, s:f, s:f}", "num_running_reqs", running, "num_waiting_reqs",
-                     waiting, "num_total_reqs", running + waiting, "num_used_tokens",
-                     number(report, "used_tokens"), "token_usage", number(report, "token_usage"));
+    return (struct gv_report_rank_load){
+        .dp_rank = (uint64_t)number(rank, "dp_rank"),
+        .num_running_reqs = (uint64_t)number(rank, "num_running_reqs"),
+        .num_waiting_reqs = (uint64_t)number(rank, "num_waiting_reqs"),
+        .num_waiting_uncached_tokens = (uint64_t)number(rank, "num_waiting_uncached_tokens"),
+        .num_total_reqs = (uint64_t)number(rank, "num_total_reqs"),
+        .num_used_tokens = (uint64_t)number(rank, "num_used_tokens"),
+        .max_total_num_tokens = (uint64_t)number(rank, "max_total_num_tokens"),
+        .token_usage = number(rank, "token_usage"),
+        .gen_throughput = number(rank, "gen_throughput"),
+        .cache_hit_rate = number(rank, "cache_hit_rate"),
+        .utilization = number(rank, "utilization"),
+        .max_running_requests = (uint64_t)number(rank, "max_running_requests")};
 }
 
-static void add_rank(struct sums *sums, const struct gv_worker *worker, const json_t *rank)
+static void add_rank(struct gv_report_memory *memory, const struct gv_worker *worker,
+                     struct gv_report_rank_load rank, struct gv_report_loads *loads)
 {
-    json_t *one =
-        json_pack("{s:s, s:s, s:I}", "worker", worker->url, "worker_type",
-                  gv_pool_name(worker->pool), "dp_rank", (json_int_t)number(rank, "dp_rank"));
-    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
-        double value = number(rank, fields[i].name);
-        json_object_set_new(one, fields[i].name,
-                            fields[i].is_real ? json_real(value) : json_integer((json_int_t)value));
-    }
-    json_array_append_new(sums->ranks, one);
-    sums->running += number(rank, "num_running_reqs");
-    sums->waiting += number(rank, "num_waiting_reqs");
-    sums->total += number(rank, "num_total_reqs");
-    sums->usage += number(rank, "token_usage");
-    sums->throughput += number(rank, "gen_throughput");
-    sums->utilization += number(rank, "utilization");
+    rank.worker = worker->url;
+    rank.worker_type = gv_pool_name(worker->pool);
+    GV_REPORT_APPEND(memory, &loads->loads, &rank);
 }
 
-static void add_worker(struct sums *sums, const struct gv_worker *worker, const json_t *load)
+static void add_worker(struct gv_report_memory *memory, const struct gv_fan_out_reply *reply,
+                       struct gv_report_loads *loads)
 {
-    const json_t *details = json_object_get(load, "details");
-    size_t at;
-    json_t *rank;
-    json_array_foreach(details, at, rank)
-    {
-        add_rank(sums, worker, rank);
+    json_t *parsed = gv_fan_out_reply_is_ok(reply)
+                         ? gv_report_keep(memory, gv_engine_api_parse(gv_buf_slice(&reply->body)))
+                         : nullptr;
+    json_t *ranks = json_is_array(parsed) ? parsed : json_object_get(parsed, "loads");
+    struct gv_report_worker_load worker = {
+        .worker = reply->worker->url, .load = used_tokens(ranks), .details = ranks};
+    struct gv_report_engine_load polled = {};
+    if (gv_engine_report_find(reply->fan_out->parts, reply->worker, &polled)) {
+        worker.engine = GV_REPORT_COPY(memory, &polled);
     }
-    if (json_array_size(details) == 0) {
-        json_t *reported = rank_of_report(load);
-        add_rank(sums, worker, reported);
-        json_decref(reported);
+    if (worker.load < 0 && !polled.stale && polled.used_tokens.is_known) {
+        worker.load = (int64_t)polled.used_tokens.value;
+    }
+    GV_REPORT_APPEND(memory, &loads->workers, &worker);
+    for (size_t i = 0; i < json_array_size(ranks); i++) {
+        add_rank(memory, reply->worker, read_rank(json_array_get(ranks, i)), loads);
+    }
+    if (json_array_size(ranks) == 0) { /* without SGLang's path, the last load poll counts */
+        struct gv_report_rank_load rank = {.num_running_reqs = polled.running,
+                                           .num_waiting_reqs = polled.waiting,
+                                           .num_total_reqs = polled.running + polled.waiting,
+                                           .num_used_tokens = polled.used_tokens.value,
+                                           .token_usage = polled.token_usage.value};
+        add_rank(memory, reply->worker, rank, loads);
     }
 }
 
-static json_t *aggregate(const struct sums *sums)
+static const struct gv_report_load_aggregate *aggregate(struct gv_report_memory *memory,
+                                                        struct gv_report_rank_load_list ranks)
 {
-    double count = (double)json_array_size(sums->ranks);
-    return json_pack("{s:I, s:I, s:I, s:f, s:f, s:f}", "total_running_reqs",
-                     (json_int_t)sums->running, "total_waiting_reqs", (json_int_t)sums->waiting,
-                     "total_reqs", (json_int_t)sums->total, "avg_token_usage", sums->usage / count,
-                     "avg_throughput", sums->throughput / count, "avg_utilization",
-                     sums->utilization / count);
+    struct gv_report_load_aggregate sum = {};
+    GV_EACH (rank, ranks) {
+        sum.total_running_reqs += rank->num_running_reqs;
+        sum.total_waiting_reqs += rank->num_waiting_reqs;
+        sum.total_reqs += rank->num_total_reqs;
+        sum.avg_token_usage += rank->token_usage;
+        sum.avg_throughput += rank->gen_throughput;
+        sum.avg_utilization += rank->utilization;
+    }
+    sum.avg_token_usage /= (double)ranks.count;
+    sum.avg_throughput /= (double)ranks.count;
+    sum.avg_utilization /= (double)ranks.count;
+    return GV_REPORT_COPY(memory, &sum);
 }
 
-json_t *gv_loads_summary(const struct gv_fan_out *fan_out, json_t *workers)
+void gv_loads_summary_finish(struct gv_fan_out *fan_out, struct gv_response *response)
 {
-    struct sums sums = {.ranks = json_array()};
-    for (uint32_t i = 0; i < fan_out->reply_count; i++) {
-        add_worker(&sums, fan_out->replies[i].worker, json_array_get(workers, i));
-    }
     time_t now_s = (time_t)(gv_clock_wall_ms() / 1000);
     struct tm day;
     char stamp[40] = "";
     if (gmtime_r(&now_s, &day) != NULL) {
         (void)strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%S+00:00", &day);
     }
-    size_t count = json_array_size(sums.ranks);
-    json_t *sum = count > 0 ? aggregate(&sums) : NULL;
-    json_t *json =
-        json_pack("{s:o, s:s, s:s, s:I, s:o}", "workers", workers, "timestamp", stamp, "version",
-                  "grapevine-" GV_VERSION, "dp_rank_count", (json_int_t)count, "loads", sums.ranks);
-    if (json != NULL && sum != NULL) {
-        json_object_set(json, "aggregate", sum);
+    struct gv_report_loads loads = {.timestamp = stamp, .version = "grapevine-" GV_VERSION};
+    for (uint32_t i = 0; i < fan_out->reply_count; i++) {
+        add_worker(&response->memory, &fan_out->replies[i], &loads);
     }
-    json_decref(sum);
-    return json;
+    loads.dp_rank_count = loads.loads.count;
+    loads.aggregate = loads.loads.count > 0 ? aggregate(&response->memory, loads.loads) : nullptr;
+    GV_RESPOND(response, 200, loads, &loads);
 }

@@ -10,7 +10,8 @@ uint32_t gv_rank_state_count(const struct gv_proxy_shared *shared, const struct 
                : gv_engine_cache_told(gv_load_cache(shared->load, worker->index)).rank_count;
 }
 
-json_t *gv_rank_state_ignored_apis(const struct gv_worker *worker)
+struct gv_report_line_list gv_rank_state_ignored_apis(struct gv_report_memory *memory,
+                                                      const struct gv_worker *worker)
 {
     static const struct {
         enum gv_rank_api api;
@@ -21,10 +22,10 @@ json_t *gv_rank_state_ignored_apis(const struct gv_worker *worker)
                 {GV_RANK_API_MESSAGES, "messages"}};
     bool is_tested = worker->rank_routing == GV_RANK_ROUTING_ON ||
                      worker->rank_routing == GV_RANK_ROUTING_IGNORED;
-    json_t *names = json_array();
+    struct gv_report_line_list names = {};
     for (size_t i = 0; is_tested && i < sizeof apis / sizeof apis[0]; i++) {
         if ((worker->rank_apis & apis[i].api) == 0) {
-            json_array_append_new(names, json_string(apis[i].name));
+            gv_report_add_line(memory, &names, apis[i].name);
         }
     }
     return names;

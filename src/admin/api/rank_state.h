@@ -11,7 +11,8 @@
 /** The ranks that the worker's engine has, whether or not the node chooses among them. */
 uint32_t gv_rank_state_count(const struct gv_proxy_shared *shared, const struct gv_worker *worker);
 
-/** The names of the APIs in which its engine is known to ignore the choice; a new array. */
-json_t *gv_rank_state_ignored_apis(const struct gv_worker *worker);
+/** The names of the APIs in which its engine is known to ignore the choice. */
+struct gv_report_line_list gv_rank_state_ignored_apis(struct gv_report_memory *memory,
+                                                      const struct gv_worker *worker);
 
 #endif

@@ -4,8 +4,8 @@
 #include "admin/api/all_workers_api.h"
 #include "admin/api/rollouts_api.h"
 #include "admin/api/selector.h"
+#include "admin/api/worker_info.h"
 #include "grapevine/api/path.h"
-#include "grapevine/diagnosis/json.h"
 #include "grapevine/mesh/view.h"
 
 #include <stdio.h>
@@ -19,7 +19,8 @@
 static void refuse(struct gv_response *response, uint16_t status, const char *code,
                    const char *message)
 {
-    gv_response_json(response, status, json_pack("{s:s, s:s}", "error", code, "message", message));
+    struct gv_report_rl_error error = {.error = code, .message = message};
+    GV_RESPOND(response, status, rl_error, &error);
 }
 
 static bool is_enabled(const struct gv_admin_parts *parts, struct gv_response *response)
@@ -32,21 +33,9 @@ static bool is_enabled(const struct gv_admin_parts *parts, struct gv_response *r
 
 /* ---- which engines ---- */
 
-/* The labels of a worker with the keys that every worker has for selectors; a new reference. */
-static json_t *facts_of(const struct gv_admin_parts *parts, const struct gv_worker *worker)
+static const char *engine_kind(const struct gv_worker *worker)
 {
-    json_t *info = gv_workers_api_json(parts, worker);
-    json_t *facts = json_copy(json_object_get(info, "labels"));
-    struct gv_slice engine_url = gv_worker_engine_url(worker->url);
-    json_object_update_new(
-        facts,
-        json_pack("{s:s, s:s, s:s%, s:s, s:s, s:s, s:s, s:s}", "id", worker->id, "url", worker->url,
-                  "base_url", (const char *)engine_url.data, engine_url.len, "engine",
-                  worker->runtime[0] != '\0' ? worker->runtime : "unknown", "model",
-                  gv_worker_first_model(worker), "worker_type", gv_pool_name(worker->pool),
-                  "connection_mode", "http", "health", gv_json_text(info, "status")));
-    json_decref(info);
-    return facts;
+    return worker->runtime[0] != '\0' ? worker->runtime : "unknown";
 }
 
 static int by_url(const void *first, const void *second)
@@ -55,10 +44,17 @@ static int by_url(const void *first, const void *second)
                   (*(const struct gv_worker *const *)second)->url);
 }
 
-static bool is_selected(const struct gv_admin_parts *parts, const struct gv_worker *worker,
-                        const char *selector)
+/* A selector sees the labels of a worker, and some keys that every worker has. */
+static bool is_selected(const struct gv_worker *worker, const char *selector)
 {
-    json_t *facts = facts_of(parts, worker);
+    json_t *facts = json_loads(worker->labels[0] != '\0' ? worker->labels : "{}", 0, nullptr);
+    json_object_update_new(facts,
+                           json_pack("{s:s, s:s, s:s%, s:s, s:s, s:s, s:s, s:s}", "id", worker->id,
+                                     "url", worker->url, "base_url", worker->url,
+                                     gv_worker_engine_url(worker->url).len, "engine",
+                                     engine_kind(worker), "model", gv_worker_first_model(worker),
+                                     "worker_type", gv_pool_name(worker->pool), "connection_mode",
+                                     "http", "health", gv_worker_info_status(worker)));
     bool matches = facts != NULL && gv_selector_match(selector, facts).matches;
     json_decref(facts);
     return matches;
@@ -67,8 +63,7 @@ static bool is_selected(const struct gv_admin_parts *parts, const struct gv_work
 /* Fill `workers` with one worker of each engine that has `id` or matches `selector`, of which one
  * or both are NULL. Returns how many. They are in the order of their URLs, which is the same at all
  * nodes, because trainers number the engines by this list. */
-static uint32_t find_engines(const struct gv_admin_parts *parts,
-                             const struct gv_registry_view *view, const char *id,
+static uint32_t find_engines(const struct gv_registry_view *view, const char *id,
                              const char *selector, const struct gv_worker **workers)
 {
     if (id != NULL) {
@@ -78,7 +73,7 @@ static uint32_t find_engines(const struct gv_admin_parts *parts,
     uint32_t count = 0;
     for (uint32_t i = 0, all = gv_all_workers_api_gather(view, NULL, workers); i < all; i++) {
         if (!gv_mesh_is_removed(workers[i]) &&
-            (selector == NULL || is_selected(parts, workers[i], selector))) {
+            (selector == NULL || is_selected(workers[i], selector))) {
             workers[count++] = workers[i];
         }
     }
@@ -98,8 +93,7 @@ static struct gv_fan_out *ask(const struct gv_admin_parts *parts,
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     const struct gv_worker **workers =
         gv_mem_new(GV_MEM_GENERAL, (view->count + 1) * sizeof *workers);
-    uint32_t count =
-        workers != NULL ? find_engines(parts, view, target.id, target.selector, workers) : 0;
+    uint32_t count = workers != NULL ? find_engines(view, target.id, target.selector, workers) : 0;
     struct gv_fan_out *fan_out = NULL;
     if (workers == NULL) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
@@ -126,93 +120,103 @@ static struct gv_fan_out *ask(const struct gv_admin_parts *parts,
 
 /* ---- descriptions ---- */
 
-/* A new reference. The abilities are those of SGLang 1.0, and of vLLM 0.32 in its development
- * mode. */
-static json_t *capabilities_of(const struct gv_worker *worker)
+static void add_words(struct gv_report_memory *memory, struct gv_report_line_list *list,
+                      const char *const *words)
 {
-    static const struct {
-        const char *engine;
-        const char *json;
-    } known[] = {
-        {"sglang", "{\"pause_modes\":[\"abort\",\"retract\",\"in_place\"],"
-                   "\"update_from\":[\"disk\",\"tensor\",\"distributed\"],\"abort\":true,"
-                   "\"flush_cache\":true,\"sleep_wake\":true,\"reports_weight_version\":true}"},
-        {"vllm", "{\"pause_modes\":[\"abort\",\"wait\",\"keep\"],"
-                 "\"update_from\":[\"disk\",\"distributed\"],\"sleep_wake\":true}"},
-    };
-    json_t *json = json_pack("{s:s, s:[], s:[], s:b, s:b, s:b, s:b}", "source", "static",
-                             "pause_modes", "update_from", "abort", 0, "flush_cache", 0,
-                             "sleep_wake", 0, "reports_weight_version", 0);
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-        if (strcmp(known[i].engine, worker->runtime) == 0) {
-            json_object_update_new(json, json_loads(known[i].json, 0, NULL));
-        }
+    for (; *words != nullptr; words++) {
+        gv_report_add_line(memory, list, *words);
     }
-    return json;
+}
+
+/* The abilities are those of SGLang 1.0, and of vLLM 0.32 in its development mode. */
+static struct gv_report_rl_capabilities capabilities_of(struct gv_report_memory *memory,
+                                                        const char *engine)
+{
+    struct gv_report_rl_capabilities can = {.source = "static"};
+    if (strcmp(engine, "sglang") == 0) {
+        add_words(memory, &can.pause_modes,
+                  (const char *[]){"abort", "retract", "in_place", nullptr});
+        add_words(memory, &can.update_from,
+                  (const char *[]){"disk", "tensor", "distributed", nullptr});
+        can.abort = can.flush_cache = can.sleep_wake = can.reports_weight_version = true;
+    } else if (strcmp(engine, "vllm") == 0) {
+        add_words(memory, &can.pause_modes, (const char *[]){"abort", "wait", "keep", nullptr});
+        add_words(memory, &can.update_from, (const char *[]){"disk", "distributed", nullptr});
+        can.sleep_wake = true;
+    }
+    return can;
 }
 
 /* The text `name` from the worker's labels, else from the engine's description; borrowed, or
  * NULL. */
-static const char *text_of(const json_t *labels, const json_t *description, const char *name)
+static const char *find_text(struct gv_report_named_text_list labels, const json_t *description,
+                             const char *name)
 {
-    const char *label = json_string_value(json_object_get(labels, name));
-    return label != NULL ? label : json_string_value(json_object_get(description, name));
+    const struct gv_report_named_text *label = GV_REPORT_FIND(labels, name, name);
+    return label != nullptr ? label->text : json_string_value(json_object_get(description, name));
 }
 
-/* The same for a number of ranks; a new reference, which is null if it is unknown. */
-static json_t *size_of(const json_t *labels, const json_t *description, const char *name)
+/* The same for a number of ranks. */
+static struct gv_maybe_count find_size(struct gv_report_named_text_list labels,
+                                       const json_t *description, const char *name)
 {
-    const char *label = json_string_value(json_object_get(labels, name));
+    const char *label = find_text(labels, nullptr, name);
     json_int_t size = label != NULL ? strtoll(label, NULL, 10)
                                     : json_integer_value(json_object_get(description, name));
-    return size > 0 ? json_integer(size) : json_null();
+    return size > 0 ? gv_known_count((uint64_t)size) : (struct gv_maybe_count){};
 }
 
-static json_t *describe(const struct gv_fan_out_reply *reply)
+static struct gv_report_rl_worker describe(struct gv_report_memory *memory,
+                                           const struct gv_fan_out_reply *reply)
 {
     const struct gv_worker *worker = reply->worker;
     const struct gv_registry_view *view = reply->fan_out->view;
-    json_t *said =
-        gv_fan_out_reply_is_ok(reply) ? gv_engine_api_parse(gv_buf_slice(&reply->body)) : NULL;
+    json_t *said = gv_fan_out_reply_is_ok(reply)
+                       ? gv_report_keep(memory, gv_engine_api_parse(gv_buf_slice(&reply->body)))
+                       : nullptr;
     const json_t *model = json_object_get(reply->fan_out->plan.notes, worker->id);
-    json_t *facts = facts_of(reply->fan_out->parts, worker);
-    json_t *labels = json_loads(worker->labels[0] != '\0' ? worker->labels : "{}", 0, NULL);
-    int ranks = 0;
+    struct gv_report_worker_info info =
+        gv_worker_info_describe(memory, reply->fan_out->parts, worker);
+    const char *base_url = gv_worker_info_engine_url(memory, worker);
+    uint64_t ranks = 0;
     for (uint32_t i = 0; i < view->count; i++) {
         ranks += view->workers[i].engine == worker->engine;
     }
-    json_t *json = json_pack(
-        "{s:s, s:s, s:s, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:o, s:o, s:i, s:s?, s:s, s:s?, s:O, "
-        "s:o}",
-        "id", worker->id, "url", worker->url, "base_url", gv_json_text(facts, "base_url"),
-        "control_url", gv_json_text(facts, "base_url"), "engine", gv_json_text(facts, "engine"),
-        "engine_version", text_of(labels, said, "version"), "model_id",
-        gv_json_text(facts, "model"), "worker_type", gv_pool_name(worker->pool), "connection_mode",
-        "http", "tp_size", size_of(labels, said, "tp_size"), "dp_size",
-        size_of(labels, said, "dp_size"), "pp_size", size_of(labels, said, "pp_size"), "dp_ranks",
-        ranks, "role", text_of(labels, NULL, "role"), "health", gv_json_text(facts, "health"),
-        "weight_version", text_of(labels, model, "weight_version"), "labels", labels,
-        "capabilities", capabilities_of(worker));
-    json_decref(labels);
-    json_decref(facts);
-    json_decref(said);
-    return json;
+    return (struct gv_report_rl_worker){.id = info.id,
+                                        .url = info.url,
+                                        .base_url = base_url,
+                                        .control_url = base_url,
+                                        .engine = engine_kind(worker),
+                                        .engine_version = find_text(info.labels, said, "version"),
+                                        .model_id = info.model_id,
+                                        .worker_type = info.worker_type,
+                                        .connection_mode = info.connection_mode,
+                                        .tp_size = find_size(info.labels, said, "tp_size"),
+                                        .dp_size = find_size(info.labels, said, "dp_size"),
+                                        .pp_size = find_size(info.labels, said, "pp_size"),
+                                        .dp_ranks = ranks,
+                                        .role = find_text(info.labels, nullptr, "role"),
+                                        .health = info.status,
+                                        .weight_version =
+                                            find_text(info.labels, model, "weight_version"),
+                                        .labels = info.labels,
+                                        .capabilities = capabilities_of(memory, worker->runtime)};
 }
 
 static void finish_one_description(struct gv_fan_out *fan_out, struct gv_response *response)
 {
-    gv_response_json(response, 200, describe(&fan_out->replies[0]));
+    struct gv_report_rl_worker worker = describe(&response->memory, &fan_out->replies[0]);
+    GV_RESPOND(response, 200, rl_worker, &worker);
 }
 
 static void finish_descriptions(struct gv_fan_out *fan_out, struct gv_response *response)
 {
-    json_t *workers = json_array();
+    struct gv_report_rl_workers list = {.protocol_version = 1, .total = fan_out->reply_count};
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
-        json_array_append_new(workers, describe(&fan_out->replies[i]));
+        struct gv_report_rl_worker worker = describe(&response->memory, &fan_out->replies[i]);
+        GV_REPORT_APPEND(&response->memory, &list.workers, &worker);
     }
-    gv_response_json(response, 200,
-                     json_pack("{s:i, s:o, s:i}", "protocol_version", 1, "workers", workers,
-                               "total", (int)fan_out->reply_count));
+    GV_RESPOND(response, 200, rl_workers, &list);
 }
 
 /* Keep what each engine says about its model, under the id of its worker. */
@@ -259,75 +263,79 @@ struct gv_fan_out *gv_rl_api_describe(const struct gv_admin_parts *parts,
 
 /* ---- calls ---- */
 
-/* What the engine has replied, without the secrets of its settings; a new reference. */
-static json_t *take_outcome(const struct gv_fan_out_reply *reply)
+/* What the engine has replied, without the secrets of its settings. */
+static struct gv_report_rl_outcome outcome_of(struct gv_report_memory *memory,
+                                              const struct gv_fan_out_reply *reply)
 {
     char normal[GV_PATH_BYTES_MAX];
     bool is_description = gv_path_normalise(gv_slice_text(reply->fan_out->plan.path), normal) &&
                           gv_path_is_description(GV_METHOD_GET, normal);
     json_t *body = is_description ? gv_engine_api_parse(gv_buf_slice(&reply->body))
                                   : gv_fan_out_reply_answer(reply);
-    return json_pack("{s:s, s:s, s:i, s:I, s:o?}", "worker_id", reply->worker->id, "url",
-                     reply->worker->url, "status", (int)reply->status, "latency_ms",
-                     (json_int_t)(reply->took_us / 1000), "body", body);
+    return (struct gv_report_rl_outcome){.worker_id = reply->worker->id,
+                                         .url = reply->worker->url,
+                                         .status = reply->status,
+                                         .latency_ms = reply->took_us / 1000,
+                                         .body = body != nullptr ? gv_report_keep(memory, body)
+                                                                 : json_null()};
 }
 
-/* A new reference. */
-static json_t *failure_of(const struct gv_fan_out_reply *reply)
+static struct gv_report_rl_failure failure_of(struct gv_report_memory *memory,
+                                              const struct gv_fan_out_reply *reply)
 {
     char what[64];
-    char message[320];
     const char *advice = gv_fan_out_reply_advice(reply);
     bool has_replied = reply->cause == GV_CAUSE_NONE;
     gv_fan_out_reply_describe(reply, what);
-    (void)snprintf(message, sizeof message, "%s%s%s", what, advice != NULL ? "; " : "",
-                   advice != NULL ? advice : "");
-    return json_pack("{s:s, s:s, s:s, s:s, s:o*}", "worker_id", reply->worker->id, "url",
-                     reply->worker->url, "error",
-                     has_replied                        ? "upstream_error"
-                     : reply->cause == GV_CAUSE_TIMEOUT ? "upstream_timeout"
-                                                        : "upstream_unreachable",
-                     "message", message, "status",
-                     has_replied ? json_integer(reply->status) : NULL);
+    return (struct gv_report_rl_failure){
+        .worker_id = reply->worker->id,
+        .url = reply->worker->url,
+        .error = has_replied                        ? "upstream_error"
+                 : reply->cause == GV_CAUSE_TIMEOUT ? "upstream_timeout"
+                                                    : "upstream_unreachable",
+        .message = gv_report_print(memory, "%s%s%s", what, advice != NULL ? "; " : "",
+                                   gv_or_empty(advice)),
+        .status = {has_replied ? reply->status : 0, has_replied}};
 }
 
 static void finish_one(struct gv_fan_out *fan_out, struct gv_response *response)
 {
     const struct gv_fan_out_reply *reply = &fan_out->replies[0];
     if (reply->cause != GV_CAUSE_NONE) {
-        gv_response_json(response, reply->cause == GV_CAUSE_TIMEOUT ? 504 : 502, failure_of(reply));
+        struct gv_report_rl_failure failure = failure_of(&response->memory, reply);
+        GV_RESPOND(response, reply->cause == GV_CAUSE_TIMEOUT ? 504 : 502, rl_failure, &failure);
         return;
     }
-    json_t *json = take_outcome(reply);
-    bool has_all_nodes = gv_rollouts_api_describe_nodes(fan_out, json);
+    struct gv_report_rl_outcome outcome = outcome_of(&response->memory, reply);
+    outcome.told = gv_rollouts_api_told_nodes(&response->memory, fan_out);
     uint16_t status = reply->status;
     if (status == 204 || status == 304) { /* these may not have a body */
         status = 200;
     }
-    gv_response_json(response, status == 200 && !has_all_nodes ? 207 : status, json);
+    GV_RESPOND(response, status == 200 && outcome.told.failed_nodes.count > 0 ? 207 : status,
+               rl_outcome, &outcome);
 }
 
 static void finish_selected(struct gv_fan_out *fan_out, struct gv_response *response)
 {
-    json_t *results = json_object();
-    json_t *failed = json_array();
-    int done = 0;
+    struct gv_report_memory *memory = &response->memory;
+    struct gv_report_rl_outcomes report = {.total = fan_out->reply_count,
+                                           .told = gv_rollouts_api_told_nodes(memory, fan_out)};
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         const struct gv_fan_out_reply *reply = &fan_out->replies[i];
         if (reply->cause == GV_CAUSE_NONE) {
-            json_object_set_new(results, reply->worker->id, take_outcome(reply));
+            struct gv_report_rl_result result = {reply->worker->id, outcome_of(memory, reply)};
+            GV_REPORT_APPEND(memory, &report.results, &result);
         }
         if (gv_fan_out_reply_is_ok(reply)) {
-            done += 1;
+            report.succeeded += 1;
         } else {
-            json_array_append_new(failed, failure_of(reply));
+            struct gv_report_rl_failure failure = failure_of(memory, reply);
+            GV_REPORT_APPEND(memory, &report.failed, &failure);
         }
     }
-    json_t *json = json_pack("{s:o, s:o, s:i, s:i}", "results", results, "failed", failed, "total",
-                             (int)fan_out->reply_count, "succeeded", done);
-    bool has_all_nodes = gv_rollouts_api_describe_nodes(fan_out, json);
-    gv_response_json(response, has_all_nodes && done == (int)fan_out->reply_count ? 200 : 207,
-                     json);
+    bool is_complete = report.failed.count == 0 && report.told.failed_nodes.count == 0;
+    GV_RESPOND(response, is_complete ? 200 : 207, rl_outcomes, &report);
 }
 
 /* Write `path` and the query without its selector to `target`. false: the response is an error. */

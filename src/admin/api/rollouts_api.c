@@ -90,7 +90,8 @@ void gv_rollouts_api_abort_here(const struct gv_admin_parts *parts,
     }
     enum gv_err err = add_to_log(parts, scope);
     if (err == GV_OK) {
-        gv_response_json(response, 200, json_pack("{s:s}", "node", parts->shared->node_name));
+        GV_RESPOND(response, 200, responder,
+                   &(struct gv_report_responder){parts->shared->node_name});
     } else if (err == GV_EINVAL) {
         gv_response_problem(
             response, GV_PROBLEM_BAD_FIELD,
@@ -247,10 +248,10 @@ struct gv_fan_out *gv_rollouts_api_call_engines(const struct gv_admin_parts *par
     return fan_out;
 }
 
-bool gv_rollouts_api_describe_nodes(const struct gv_fan_out *fan_out, json_t *json)
+struct gv_report_told_nodes gv_rollouts_api_told_nodes(struct gv_report_memory *memory,
+                                                       const struct gv_fan_out *fan_out)
 {
-    json_object_update(json, fan_out->plan.notes);
-    return !gv_other_nodes_have_failed(fan_out->plan.notes);
+    return GV_REPORT_DECODE(memory, told_nodes, fan_out->plan.notes);
 }
 
 /* ---- finished sessions ---- */
@@ -265,8 +266,9 @@ static bool release(const struct gv_admin_parts *parts, const char *id)
 /* The response of vllm-router; a new reference, or NULL. */
 static json_t *describe_release(const struct gv_admin_parts *parts, const char *id)
 {
-    return json_pack("{s:s, s:s, s:s}", "status", "ok", "session_id", id, "node",
-                     parts->shared->node_name);
+    struct gv_report_finished_session session = {
+        .status = "ok", .session_id = id, .node = parts->shared->node_name};
+    return GV_REPORT_ENCODE(nullptr, finished_session, &session);
 }
 
 void gv_rollouts_api_finish_session_here(const struct gv_admin_parts *parts,

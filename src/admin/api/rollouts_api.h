@@ -36,9 +36,10 @@ struct gv_fan_out *gv_rollouts_api_call_engines(const struct gv_admin_parts *par
                                                 struct gv_engine_selection engines,
                                                 struct gv_response *response);
 
-/** For the `finish` of such a call: after an abort, add "nodes" and "failed_nodes" to `json`.
- * Returns false if a node has failed. */
-bool gv_rollouts_api_describe_nodes(const struct gv_fan_out *fan_out, json_t *json);
+/** For the `finish` of such a call: the nodes that have taken its abort, and those that have
+ * failed. Both lists are absent if the call is no abort. */
+struct gv_report_told_nodes gv_rollouts_api_told_nodes(struct gv_report_memory *memory,
+                                                       const struct gv_fan_out *fan_out);
 
 void gv_rollouts_api_abort_here(const struct gv_admin_parts *, const struct gv_admin_request *,
                                 struct gv_response *);

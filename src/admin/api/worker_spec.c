@@ -331,15 +331,15 @@ static bool is_known(const char *given, const char *const *known)
     return *known != NULL;
 }
 
-static void warn_of_unknown(json_t *object, const char *prefix, const char *const *known,
-                            json_t *warnings)
+static void warn_of_unknown(struct gv_report_memory *memory, json_t *object, const char *prefix,
+                            const char *const *known, struct gv_report_line_list *warnings)
 {
     const char *name;
     json_t *value;
     json_object_foreach(object, name, value)
     {
         if (json_is_null(value) || is_known(name, known) ||
-            json_array_size(warnings) == GV_WORKER_SPEC_WARNINGS_MAX) {
+            warnings->count == GV_WORKER_SPEC_WARNINGS_MAX) {
             continue;
         }
         int len = (int)strnlen(name, NAME_SHOWN_MAX);
@@ -347,16 +347,16 @@ static void warn_of_unknown(json_t *object, const char *prefix, const char *cons
             len -= 1;
         }
         const char *nearest = find_nearest(name, known);
-        (void)json_array_append_new(
-            warnings,
-            nearest != NULL
-                ? json_sprintf("field '%s%.*s' is unknown and has no effect; did you mean '%s'?",
-                               prefix, len, name, nearest)
-                : json_sprintf("field '%s%.*s' is unknown and has no effect", prefix, len, name));
+        const char *hint =
+            nearest != NULL ? gv_report_print(memory, "; did you mean '%s'?", nearest) : "";
+        gv_report_add_line(memory, warnings,
+                           gv_report_print(memory, "field '%s%.*s' is unknown and has no effect%s",
+                                           prefix, len, name, hint));
     }
 }
 
-json_t *gv_worker_spec_warnings(json_t *spec)
+struct gv_report_line_list gv_worker_spec_warn(struct gv_report_memory *memory, const char *url,
+                                               json_t *spec)
 {
     static const char *const fields[] = {"url",     "models",          "model_id", "worker_type",
                                          "pool",    "bootstrap_port",  "runtime",  "runtime_type",
@@ -369,29 +369,26 @@ json_t *gv_worker_spec_warnings(json_t *spec)
                                                 "drain_settle_secs",
                                                 "disable_health_check",
                                                 NULL};
-    json_t *warnings = json_array();
+    struct gv_report_line_list warnings = {.is_known = true};
     const json_t *given = gv_json_input_find(spec, "pool");
     enum gv_pool pool, type;
     if (given != NULL &&
         (!read_pool(given, &pool) ||
          (read_pool(gv_json_input_find(spec, "worker_type"), &type) && type != pool))) {
-        (void)json_array_append_new(
-            warnings, json_string("field 'pool' has no effect: it must be regular, prefill or "
-                                  "decode, and agree with 'worker_type'"));
+        gv_report_add_line(memory, &warnings,
+                           "field 'pool' has no effect: it must be regular, prefill or "
+                           "decode, and agree with 'worker_type'");
     }
-    warn_of_unknown(spec, "", fields, warnings);
-    warn_of_unknown(gv_json_input_find(spec, "health"), "health.", health_fields, warnings);
-    return warnings;
-}
-
-void gv_worker_spec_log(const char *url, const json_t *warnings)
-{
-    for (size_t i = 0; i < json_array_size(warnings); i++) {
+    warn_of_unknown(memory, spec, "", fields, &warnings);
+    warn_of_unknown(memory, gv_json_input_find(spec, "health"), "health.", health_fields,
+                    &warnings);
+    GV_EACH (warning, warnings) {
         /* Event: A worker's description, in POST /workers or in the discovery file, has a field
          * that is unknown. The worker is used without it. */
         gv_log(GV_LOG_WARN, "worker.field_ignored", GV_STR("worker", url),
-               GV_STR("why", json_string_value(json_array_get(warnings, i))));
+               GV_STR("why", warning->text));
     }
+    return warnings;
 }
 
 const char *gv_worker_spec_keep_host(const struct gv_worker *old, struct gv_worker *worker)

@@ -23,9 +23,9 @@ const char *gv_worker_spec_read(const json_t *spec, struct gv_worker *worker);
  * ones are not named. */
 #define GV_WORKER_SPEC_WARNINGS_MAX 16
 
-/** A new array with a text for each field that the readers ignore, up to that limit. */
-json_t *gv_worker_spec_warnings(json_t *spec);
-void gv_worker_spec_log(const char *url, const json_t *warnings);
+/** Log each field that the readers ignore, up to that limit, and return these warnings. */
+struct gv_report_line_list gv_worker_spec_warn(struct gv_report_memory *memory, const char *url,
+                                               json_t *spec);
 
 /** `worker` is to replace `old`. If that was given on loopback, keep it on its host, whichever node
  * replaces it and by whichever of its URLs. Returns what is wrong (static), or NULL. */

@@ -6,10 +6,10 @@
  * later.
  */
 #include "admin/admin_internal.h"
+#include "admin/api/worker_info.h"
 #include "admin/api/worker_spec.h"
 #include "admin/jobs.h"
 #include "admin/json_input.h"
-#include "grapevine/http/uri.h"
 #include "grapevine/mesh/view.h"
 
 #include "grapevine/base/mem.h"
@@ -18,127 +18,28 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Limit of administration: Nodes in `listed_by` of a worker. Beyond: `listed_by_count` counts
- * all. */
-#define LISTERS_SHOWN_MAX 32
-
-static void set_health(json_t *json, const struct gv_worker *worker, const struct gv_config *config)
-{
-    const struct gv_worker_health *own = &worker->health;
-    uint64_t timeout_ms = own->timeout_ms > 0 ? own->timeout_ms : config->health_timeout_ms;
-    uint64_t interval_ms = own->interval_ms > 0 ? own->interval_ms : config->health_interval_ms;
-    uint32_t good =
-        own->success_threshold > 0 ? own->success_threshold : config->health_success_threshold;
-    uint32_t bad =
-        own->failure_threshold > 0 ? own->failure_threshold : config->health_failure_threshold;
-    json_object_set_new(json, "health",
-                        json_pack("{s:I, s:I, s:I, s:I, s:b, s:I}", "timeout_secs",
-                                  (json_int_t)(timeout_ms / 1000), "check_interval_secs",
-                                  (json_int_t)(interval_ms / 1000), "success_threshold",
-                                  (json_int_t)good, "failure_threshold", (json_int_t)bad,
-                                  "disable_health_check", (int)own->is_off, "drain_settle_secs",
-                                  (json_int_t)(own->drain_settle_ms / 1000)));
-}
-
-/* For a worker that is one rank of an engine: the engine's URL and the rank. */
-static void set_rank(json_t *json, const struct gv_worker *worker)
-{
-    struct gv_uri uri;
-    if (gv_uri_parse(gv_slice_text(worker->url), &uri) == GV_OK && uri.dp_rank >= 0) {
-        struct gv_slice engine = gv_worker_engine_url(worker->url);
-        json_object_set_new(json, "dp_base_url",
-                            json_stringn((const char *)engine.data, engine.len));
-        json_object_set_new(json, "dp_rank", json_integer(uri.dp_rank));
-    }
-}
-
-static void set_listers(json_t *json, struct gv_mesh *mesh, const struct gv_worker *worker)
-{
-    char nodes[LISTERS_SHOWN_MAX][GV_NODE_NAME_MAX];
-    uint32_t count = gv_mesh_listers(mesh, worker->url, nodes, LISTERS_SHOWN_MAX);
-    json_t *names = json_array();
-    for (uint32_t i = 0; i < count && i < LISTERS_SHOWN_MAX; i++) {
-        json_array_append_new(names, json_string(nodes[i]));
-    }
-    json_object_set_new(json, "listed_by", names);
-    json_object_set_new(json, "listed_by_count", json_integer(count));
-    json_object_set_new(json, "added_by_operator", json_boolean(worker->by_operator));
-}
-
-json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_worker *worker)
-{
-    static const char *const status[GV_WORKER_STATE_COUNT] = {
-        [GV_WORKER_PENDING] = "pending",     [GV_WORKER_READY] = "ready",
-        [GV_WORKER_NOT_READY] = "not_ready", [GV_WORKER_DRAINING] = "draining",
-        [GV_WORKER_REFUSED] = "failed",
-    };
-    struct gv_load load = {.own_count = 0};
-    if (worker->index < GV_WORKERS_MAX) { /* else the registry does not have it yet */
-        load = gv_load_get(parts->shared->load, worker->index);
-    }
-    json_t *models = json_array();
-    for (uint32_t i = 0; i < worker->model_count; i++) {
-        json_array_append_new(models, json_pack("{s:s}", "id", worker->models[i]));
-    }
-    json_t *json = json_pack(
-        "{s:s, s:s, s:s, s:o, s:s, s:s, s:s, s:i, s:f, s:b, s:s, s:i}", "id", worker->id, "url",
-        worker->url, "model_id", gv_worker_first_model(worker), "models", models, "worker_type",
-        gv_pool_name(worker->pool), "connection_mode", "http", "runtime_type",
-        worker->runtime[0] ? worker->runtime : "unspecified", "priority", (int)worker->priority,
-        "cost", worker->cost, "is_healthy", (int)(worker->state == GV_WORKER_READY), "status",
-        status[worker->state], "load", (int)(load.own_count + load.remote_count));
-    if (json == NULL) {
-        return NULL;
-    }
-    if (worker->pool == GV_POOL_PREFILL) {
-        json_object_set_new(json, "bootstrap_port",
-                            worker->bootstrap_port >= 0 ? json_integer(worker->bootstrap_port)
-                                                        : json_null());
-        int32_t told =
-            gv_engine_cache_bootstrap_port(gv_load_cache(parts->shared->load, worker->index), -1);
-        json_object_set_new(json, "engine_bootstrap_port",
-                            told > 0 ? json_integer(told) : json_null());
-    }
-    json_t *labels = worker->labels[0] != '\0' ? json_loads(worker->labels, 0, NULL) : NULL;
-    json_t *job = gv_jobs_status(parts, worker);
-    json_object_set_new(json, "labels", labels != NULL ? labels : json_object());
-    json_object_set_new(json, "reason", json_string(worker->reason));
-    json_object_set_new(json, "context_tokens", json_integer(worker->context_tokens));
-    set_health(json, worker, parts->shared->config);
-    set_rank(json, worker);
-    char local_url[GV_WORKER_URL_MAX];
-    if (worker->is_local && gv_worker_loopback_url(worker, local_url)) {
-        json_object_set_new(json, "local_url", json_string(local_url));
-    }
-    set_listers(json, parts->mesh, worker);
-    if (job != NULL) {
-        json_object_set_new(json, "job_status", job);
-    }
-    return json;
-}
-
 void gv_workers_api_list(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                          struct gv_response *response)
 {
     char model[GV_WORKER_MODEL_MAX] = "";
     bool filtered = gv_request_parameter(request, "model", model, sizeof model);
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
-    json_t *workers = json_array();
-    int counts[GV_POOL_COUNT] = {0};
+    struct gv_report_worker_infos list = {};
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         if (filtered && !gv_worker_serves(worker, gv_slice_text(model))) {
             continue;
         }
-        counts[worker->pool]++;
-        json_array_append_new(workers, gv_workers_api_json(parts, worker));
+        struct gv_report_worker_info info =
+            gv_worker_info_describe(&response->memory, parts, worker);
+        GV_REPORT_APPEND(&response->memory, &list.workers, &info);
+        list.total += 1;
+        list.stats.prefill_count += worker->pool == GV_POOL_PREFILL;
+        list.stats.decode_count += worker->pool == GV_POOL_DECODE;
+        list.stats.regular_count += worker->pool == GV_POOL_REGULAR;
     }
+    GV_RESPOND(response, 200, worker_infos, &list);
     gv_registry_release(parts->shared->registry, view);
-    int total = (int)json_array_size(workers);
-    gv_response_json(response, 200,
-                     json_pack("{s:o, s:i, s:{s:i, s:i, s:i}}", "workers", workers, "total", total,
-                               "stats", "prefill_count", counts[GV_POOL_PREFILL], "decode_count",
-                               counts[GV_POOL_DECODE], "regular_count", counts[GV_POOL_REGULAR]));
 }
 
 /* Is it 8-4-4-4-12 hexadecimal digits? */
@@ -272,10 +173,11 @@ static bool find_present(const struct gv_admin_parts *parts, const struct gv_adm
 }
 
 /* An engine as one worker, as it was added, though the registry has its ranks. */
-static json_t *engine_json(const struct gv_admin_parts *parts, const struct selection *selection)
+static void respond_with_engine(const struct gv_admin_parts *parts,
+                                const struct selection *selection, struct gv_response *response)
 {
     struct gv_worker engine = selection->workers[0];
-    json_int_t load = 0;
+    uint64_t load = 0;
     for (uint32_t i = 0; i < selection->count; i++) {
         const struct gv_worker *rank = &selection->workers[i];
         struct gv_load its = gv_load_get(parts->shared->load, rank->index);
@@ -285,12 +187,17 @@ static json_t *engine_json(const struct gv_admin_parts *parts, const struct sele
     gv_slice_copy_text(gv_worker_engine_url(selection->workers[0].url), engine.url,
                        sizeof engine.url);
     gv_worker_identify(&engine);
-    json_t *json = gv_workers_api_json(parts, &engine);
-    if (json != NULL) {
-        json_object_set_new(json, "load", json_integer(load));
-        json_object_set_new(json, "dp_size", json_integer(selection->count));
-    }
-    return json;
+    struct gv_report_worker_info info = gv_worker_info_describe(&response->memory, parts, &engine);
+    info.load = load;
+    info.dp_size = gv_known_count(selection->count);
+    GV_RESPOND(response, 200, worker_info, &info);
+}
+
+static void respond_with_worker(const struct gv_admin_parts *parts, const struct gv_worker *worker,
+                                struct gv_response *response)
+{
+    struct gv_report_worker_info info = gv_worker_info_describe(&response->memory, parts, worker);
+    GV_RESPOND(response, 200, worker_info, &info);
 }
 
 void gv_workers_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
@@ -300,13 +207,15 @@ void gv_workers_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     struct gv_worker named;
     struct gv_worker reserved;
     if (find(parts, request, response, &selection)) {
-        gv_response_json(response, 200,
-                         selection.is_engine ? engine_json(parts, &selection)
-                                             : gv_workers_api_json(parts, &selection.workers[0]));
+        if (selection.is_engine) {
+            respond_with_engine(parts, &selection, response);
+        } else {
+            respond_with_worker(parts, &selection.workers[0], response);
+        }
         free_selection(parts, &selection);
     } else if (gv_jobs_find_reserved(parts->jobs, gv_worker_spec_id(gv_request_id(request), &named),
                                      &reserved)) {
-        gv_response_json(response, 200, gv_workers_api_json(parts, &reserved));
+        respond_with_worker(parts, &reserved, response);
     }
 }
 
@@ -342,12 +251,14 @@ static void accept(const struct gv_admin_parts *parts, struct job job,
         gv_probe_wake(parts->probe);
     }
     snprintf(response->location, sizeof response->location, "/workers/%s", worker->id);
-    json_t *warnings = gv_worker_spec_warnings(spec);
-    gv_worker_spec_log(worker->url, warnings);
-    gv_response_json(response, 202,
-                     json_pack("{s:s, s:s, s:s, s:s, s:s, s:o*}", "status", "accepted", "worker_id",
-                               worker->id, "url", worker->url, "location", response->location,
-                               "message", job.message, "warnings", warnings));
+    struct gv_report_worker_change accepted = {
+        .status = "accepted",
+        .worker_id = worker->id,
+        .url = worker->url,
+        .location = response->location,
+        .message = job.message,
+        .warnings = gv_worker_spec_warn(&response->memory, worker->url, spec)};
+    GV_RESPOND(response, 202, worker_change, &accepted);
 }
 
 static void blank(struct gv_worker *worker)
@@ -544,10 +455,12 @@ static void respond_accepted(const struct gv_admin_request *request, const char 
                              const char *message, struct gv_response *response)
 {
     struct gv_worker named;
-    gv_response_json(response, 202,
-                     json_pack("{s:s, s:s, s:s, s:s}", "status", "accepted", "worker_id",
-                               gv_worker_spec_id(gv_request_id(request), &named), "url", url,
-                               "message", message));
+    struct gv_report_worker_change accepted = {
+        .status = "accepted",
+        .worker_id = gv_worker_spec_id(gv_request_id(request), &named),
+        .url = url,
+        .message = message};
+    GV_RESPOND(response, 202, worker_change, &accepted);
 }
 
 void gv_workers_api_remove(const struct gv_admin_parts *parts,

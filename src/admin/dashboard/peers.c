@@ -41,7 +41,7 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         } else if (peer->why_not_asked != NULL) {
             gv_overview_add(&overview, &peer->member, NULL, peer->why_not_asked);
         } else {
-            json_t *json = gv_report_keep(memory, gv_other_nodes_read(reply++, peer, why));
+            json_t *json = gv_other_nodes_read(memory, reply++, peer, why);
             struct gv_report_part report = GV_REPORT_DECODE(memory, part, json);
             gv_overview_add(&overview, &peer->member, json != nullptr ? &report : nullptr, why);
         }

@@ -36,17 +36,18 @@ static bool read_entry(json_t *entry, size_t number, json_t *workers, char why[G
 /* A mistake in a template is in every entry, so the log gets only those of the first few. */
 static void log_ignored_fields(json_t *workers)
 {
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
     size_t count = 0;
     const char *url;
     json_t *entry;
     json_object_foreach(workers, url, entry)
     {
-        json_t *warnings =
-            count < GV_WORKER_SPEC_WARNINGS_MAX ? gv_worker_spec_warnings(entry) : NULL;
-        gv_worker_spec_log(url, warnings);
-        count += json_array_size(warnings);
-        json_decref(warnings);
+        if (count < GV_WORKER_SPEC_WARNINGS_MAX) {
+            count += gv_worker_spec_warn(&memory, url, entry).count;
+        }
     }
+    gv_report_memory_deinit(&memory);
 }
 
 /* As gv_worker_file_read(), from `text`. NULL: `why` is the reason. */

@@ -44,7 +44,9 @@ void gv_exam_read_models(struct gv_exam *exam)
 static void judge_ranks(struct gv_exam *exam)
 {
     const struct gv_worker *worker = exam->own.worker;
-    json_t *apis = gv_rank_state_ignored_apis(worker);
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    struct gv_report_line_list apis = gv_rank_state_ignored_apis(&memory, worker);
     if (worker->rank_routing == GV_RANK_ROUTING_OFF ||
         worker->rank_routing == GV_RANK_ROUTING_POLICY) {
         char detail[GV_EXAM_DETAIL_BYTES];
@@ -57,11 +59,11 @@ static void judge_ranks(struct gv_exam *exam)
         gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
                        "it has data-parallel ranks that the node does not know yet, or has no room "
                        "for; in that case the log has worker.ranks_unused");
-    } else if (worker->rank_count > 0 && json_array_size(apis) > 0) {
+    } else if (worker->rank_count > 0 && apis.count > 0) {
         gv_exam_report(exam, GV_FINDING_RANKS_PARTLY_IGNORED, NULL,
-                       gv_json_join(apis, json_array_size(apis)).text);
+                       gv_report_join(&memory, &apis, apis.count));
     }
-    json_decref(apis);
+    gv_report_memory_deinit(&memory);
 }
 
 static void judge_metadata(struct gv_exam *exam)

@@ -10,6 +10,7 @@ from .notation import (
     Json,
     Maybe,
     Members,
+    anything,
     array,
     flag,
     foreign,
@@ -45,6 +46,7 @@ def finding_kinds() -> list[str]:
 
 # What SCHEMA(name) stands for.
 NAMED = {
+    "anything": anything(),
     "counts": mapping(integer()),
     "counts_by_name": mapping(mapping(integer())),
     "rank_apis": array(word("chat, completions, responses, messages")),
@@ -52,7 +54,15 @@ NAMED = {
     "rules": array(ref("Rule")),
     "finding_kind": text(enum=finding_kinds()),
 }
-PLAIN = {"TEXT": text(), "FLAG": flag(), "COUNT": integer(), "INTEGER": integer(), "ID": integer(), "NUMBER": number(), "JSON": foreign("")}
+PLAIN = {
+    "TEXT": text(),
+    "FLAG": flag(),
+    "COUNT": integer(),
+    "INTEGER": integer(),
+    "ID": integer(),
+    "NUMBER": number(),
+    "JSON": foreign(""),
+}
 
 
 def bare(member: Json | Maybe) -> Json:

@@ -2,97 +2,9 @@
 
 from dataclasses import replace
 
-from .notation import (
-    Answer,
-    Json,
-    Maybe,
-    Members,
-    Operation,
-    Refusal,
-    anything,
-    array,
-    flag,
-    foreign,
-    integer,
-    mapping,
-    nullable,
-    ok,
-    plain,
-    record,
-    ref,
-    text,
-    word,
-)
-from .workers import NODE, NOT_TAKEN, POOL, URL
-
-NODES: Members = {
-    "nodes": Maybe(array(text(), "The nodes that have done it, if it concerns nodes.")),
-    "failed_nodes": Maybe(array(record(node=text(), error=text()), "Only if some have not.")),
-}
-SIZE = nullable(integer("From the label of this name, or else from the engine's `/server_info`."))
-TEXT = nullable(text("From a label, or else from the engine."))
-
-SCHEMAS: dict[str, Json] = {
-    "RlError": record("An error in the form that SMG has below `/v1/rl`.", error=text("The code."), message=text()),
-    "RlWorker": record(
-        "An engine with all its data-parallel ranks.",
-        id=text(),
-        url=URL,
-        base_url=text("The URL without a rank."),
-        control_url=text("The same."),
-        engine=text("Such as `sglang` or `vllm`; `unknown` before its first health check."),
-        engine_version=TEXT,
-        model_id=text(),
-        worker_type=POOL,
-        connection_mode=word("http"),
-        tp_size=SIZE,
-        dp_size=SIZE,
-        pp_size=SIZE,
-        dp_ranks=integer("The workers that the engine is."),
-        role=nullable(text("The label `role`.")),
-        health=text("The worker's `status`."),
-        weight_version=TEXT,
-        labels=mapping(text()),
-        capabilities=record(
-            "What this kind of engine can do.",
-            source=word("static"),
-            pause_modes=array(text()),
-            update_from=array(text()),
-            abort=flag("It has `/abort_request`."),
-            flush_cache=flag("It has `/flush_cache`."),
-            sleep_wake=flag(),
-            reports_weight_version=flag(),
-        ),
-    ),
-    "RlOutcome": record(
-        "What an engine has responded.",
-        worker_id=text(),
-        url=URL,
-        status=integer(),
-        latency_ms=integer(),
-        body=anything("JSON, or else text."),
-        **NODES,
-    ),
-    "RlOutcomes": record(
-        "What the selected engines have responded.",
-        results=mapping(ref("RlOutcome"), "By the id of each worker that has responded, with whatever status."),
-        failed=array(
-            record(
-                worker_id=text(),
-                url=URL,
-                error=word("upstream_error, upstream_timeout, upstream_unreachable"),
-                message=text(),
-                status=Maybe(integer()),
-            )
-        ),
-        total=integer(),
-        succeeded=integer(),
-        **NODES,
-    ),
-    "FinishedSession": record(
-        "A session that no longer counts.", status=word("ok"), session_id=text(), node=NODE, **NODES
-    ),
-}
+from . import reports
+from .notation import Answer, Maybe, Operation, Refusal, array, foreign, ok, plain, record, text
+from .workers import NOT_TAKEN
 
 
 def rl_error(status: int, code: str, when: str) -> Refusal:
@@ -105,13 +17,15 @@ BAD_PATH = rl_error(400, "invalid_engine_path", "The engine's path has an escape
 BAD_URL = plain(400, "BAD_REQUEST", "The URL is missing or malformed.")
 BAD_BODY = Refusal(400, "invalid_type", "The body is not a JSON object, or a field is wrong.")
 BY_URL = text("The URL of the worker. It may also be the member `url` of a JSON body.")
-DONE = ok(ref("Accepted"), "Accepted.")
+DONE = ok(reports.schema("worker_change"), "Accepted.")
 ENGINE_BODY = foreign("Passed on to the engine. It may be left out.")
+OUTCOMES = reports.schema("rl_outcomes")
+FINISHED = reports.schema("finished_session")
 
 CALL_ONE = Operation(
     "readEngine",
     "Call a path of one engine",
-    ok(ref("RlOutcome"), "The engine has responded. The status is the engine's."),
+    ok(reports.schema("rl_outcome"), "The engine has responded. The status is the engine's."),
     "`path` may have several segments. The query is passed on.",
     refusals=(
         OFF,
@@ -124,7 +38,7 @@ CALL_ONE = Operation(
 CALL_SELECTED = Operation(
     "readEngines",
     "Call a path of the selected engines",
-    {200: Answer("All did it.", ref("RlOutcomes")), 207: Answer("Some did not.", ref("RlOutcomes"))},
+    {200: Answer("All did it.", OUTCOMES), 207: Answer("Some did not.", OUTCOMES)},
     "`path` may have several segments. The rest of the query is passed on.",
     query={
         "selector": text(
@@ -144,7 +58,7 @@ CALL_SELECTED = Operation(
 FINISH = Operation(
     "finishSession",
     "Release a session at all nodes",
-    {200: Answer("Done.", ref("FinishedSession")), 206: Answer("Some nodes did not.", ref("FinishedSession"))},
+    {200: Answer("Done.", FINISHED), 206: Answer("Some nodes did not.", FINISHED)},
     """The policy `manual` no longer counts the session for its worker. Other policies count no sessions. An unknown
     session is no error.""",
     query={"session_id": text("Required: the routing key of the session.")},
@@ -176,16 +90,16 @@ TRAINING = {
     "GET /list_workers": Operation(
         "listWorkerUrls",
         "List the URLs of the engines",
-        ok(record(urls=array(text(), "Each engine once, without those that were removed."))),
+        ok(reports.schema("worker_urls")),
     ),
     "GET /v1/rl/workers": Operation(
         "listEngines",
         "Describe the engines for a trainer",
-        ok(record(protocol_version=integer("1."), workers=array(ref("RlWorker"), "By URL."), total=integer())),
+        ok(reports.schema("rl_workers")),
         refusals=(OFF,),
     ),
     "GET /v1/rl/workers/{id}": Operation(
-        "getEngine", "Describe one engine for a trainer", ok(ref("RlWorker")), refusals=(OFF, NO_WORKER)
+        "getEngine", "Describe one engine for a trainer", ok(reports.schema("rl_worker")), refusals=(OFF, NO_WORKER)
     ),
     "GET /v1/rl/workers/{id}/engine/{path}": CALL_ONE,
     "POST /v1/rl/workers/{id}/engine/{path}": replace(CALL_ONE, name="callEngine", body=ENGINE_BODY),
@@ -195,7 +109,7 @@ TRAINING = {
     "POST /grapevine/v1/finish_session": Operation(
         "finishSessionHere",
         "Release a session at this node",
-        ok(ref("FinishedSession")),
+        ok(FINISHED),
         "A node passes `/finish_session` on to the others with this route.",
         body=record(session_id=text("The routing key of the session.", minLength=1)),
         example={"session_id": "rollout-7"},
@@ -204,7 +118,7 @@ TRAINING = {
     "POST /grapevine/v1/queues/abort": Operation(
         "abortWaitingRequests",
         "Abort the requests that are queued at this node",
-        ok(record(node=NODE)),
+        ok(reports.schema("responder")),
         "A node passes `/abort_request` and `/abort_requests` on to the others with this route. An engine is called "
         "only for a request that the node has sent to it under another id.",
         body=record(
