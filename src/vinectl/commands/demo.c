@@ -94,18 +94,14 @@ static void introduce_simulated_engines(const struct cluster *cluster)
 
 static void introduce_given_engines(const struct cluster *cluster)
 {
-    json_t *response = cluster_fetch_workers(cluster);
-    const json_t *workers = json_object_get(response, "workers");
-    for (size_t i = 0; i < json_array_size(workers); i++) {
-        const json_t *worker = json_array_get(workers, i);
-        print_line(stdout, "  %-13s %s", label_of(text_of(worker, "worker_type")),
-                   text_of(worker, "url"));
+    struct gv_report_worker_details_list workers = cluster_fetch_workers(cluster);
+    GV_EACH (worker, workers) {
+        print_line(stdout, "  %-13s %s", label_of(worker->info.worker_type), worker->info.url);
     }
     putchar('\n');
-    if (json_array_size(workers) > 0) {
-        suggest_first_request(cluster->nodes, text_of(json_array_get(workers, 0), "model_id"));
+    if (workers.count > 0) {
+        suggest_first_request(cluster->nodes, workers.items[0].info.model_id);
     }
-    json_decref(response);
 }
 
 /* tools/demo reads the lines of the nodes, and waits for the last line. */

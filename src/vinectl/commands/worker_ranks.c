@@ -1,78 +1,73 @@
 /* worker_ranks.c - see worker_ranks.h. */
 #include "vinectl/commands/worker_ranks.h"
 
-#include "grapevine/diagnosis/json.h"
-#include "vinectl/ask.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
-static const json_t *ranks_of(const json_t *worker)
+static struct gv_report_worker_rank_list ranks_of(const struct gv_report_worker_details *worker)
 {
-    return json_object_get(json_object_get(worker, "data_parallel"), "ranks");
+    return worker->data_parallel != nullptr ? worker->data_parallel->ranks
+                                            : (struct gv_report_worker_rank_list){};
 }
 
-size_t worker_ranks_count(const json_t *worker, const char *flag)
+const char *worker_ranks_fault(const struct gv_report_worker_details *worker)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < json_array_size(ranks_of(worker)); i++) {
-        count += flag_of(json_array_get(ranks_of(worker), i), flag);
+    size_t lost = 0;
+    size_t frozen = 0;
+    GV_EACH (rank, ranks_of(worker)) {
+        lost += rank->lost;
+        frozen += rank->use.frozen;
     }
-    return count;
-}
-
-static void add_share(struct table *table, const json_t *share)
-{
-    char text[32] = "";
-    if (share != NULL) {
-        (void)snprintf(text, sizeof text, "%.0f%%", 100 * json_number_value(share));
+    if (lost == 0 && frozen == 0) {
+        return nullptr;
     }
-    table_text(table, text);
+    return gv_report_print(scratch, "%zu of its ranks %s; -o wide lists them",
+                           lost > 0 ? lost : frozen, lost > 0 ? "lost" : "frozen");
 }
 
-static void add_reported(struct table *table, const json_t *engine, const char *name)
+static void add_share(struct table *table, struct gv_maybe_number share)
 {
-    if (engine != NULL) {
-        table_number(table, number_of(engine, name));
+    table_text(table, share.is_known ? gv_report_print(scratch, "%.0f%%", 100 * share.value) : "");
+}
+
+static void add_rank(struct table *table, const struct gv_report_worker_info *worker,
+                     const struct gv_report_worker_rank *rank)
+{
+    table_text(table, worker->url);
+    table_number(table, rank->dp_rank);
+    table_text(table, rank->lost ? "lost" : rank->use.frozen ? "frozen" : worker->status);
+    table_number(table, rank->use.in_flight);
+    table_bytes(table, rank->use.queued_bytes);
+    if (rank->use.engine != nullptr) {
+        table_number(table, rank->use.engine->running);
+        table_number(table, rank->use.engine->waiting);
+        add_share(table, rank->use.engine->token_usage);
     } else {
         table_text(table, "");
+        table_text(table, "");
+        table_text(table, "");
+    }
+    table_number(table, rank->use.blocks);
+    table_number(table, rank->use.capacity_blocks);
+    add_share(table, rank->use.working_set.working_set_share);
+    table_text(table, rank->evidence.kv_events_state);
+}
+
+static void print_remark(const char *url, const struct gv_report_data_parallel *detail)
+{
+    if (detail->ranks.count == 0) {
+        print_line(stdout, "%s chooses among its %" PRIu64 " ranks itself: %s", url, detail->size,
+                   detail->reason);
+    } else if (detail->ignored_apis.count > 0) {
+        print_line(stdout, "%s ignores the choice of a rank in %s", url,
+                   gv_report_join(scratch, &detail->ignored_apis, SIZE_MAX));
     }
 }
 
-static void add_rank(struct table *table, const json_t *worker, const json_t *rank)
-{
-    const json_t *engine = json_object_get(rank, "engine");
-    table_text(table, text_of(worker, "url"));
-    table_number(table, number_of(rank, "dp_rank"));
-    table_text(table, flag_of(rank, "lost")     ? "lost"
-                      : flag_of(rank, "frozen") ? "frozen"
-                                                : text_of(worker, "status"));
-    table_number(table, number_of(rank, "in_flight"));
-    table_bytes(table, number_of(rank, "queued_bytes"));
-    add_reported(table, engine, "running");
-    add_reported(table, engine, "waiting");
-    add_share(table, json_object_get(engine, "token_usage"));
-    table_number(table, number_of(rank, "blocks"));
-    table_number(table, number_of(rank, "capacity_blocks"));
-    add_share(table, json_object_get(rank, "working_set_share"));
-    table_text(table, text_of(rank, "kv_events_state"));
-}
-
-static void print_remark(const json_t *worker)
-{
-    const json_t *detail = json_object_get(worker, "data_parallel");
-    const json_t *apis = json_object_get(detail, "ignored_apis");
-    if (detail != NULL && json_array_size(ranks_of(worker)) == 0) {
-        print_line(stdout, "%s chooses among its %llu ranks itself: %s", text_of(worker, "url"),
-                   (unsigned long long)number_of(detail, "size"), text_of(detail, "reason"));
-    } else if (json_array_size(apis) > 0) {
-        print_line(stdout, "%s ignores the choice of a rank in %s", text_of(worker, "url"),
-                   gv_json_join(apis, json_array_size(apis)).text);
-    }
-}
-
-void worker_ranks_print(const json_t *workers, bool headers)
+void worker_ranks_print(struct gv_report_worker_details_list workers, bool headers)
 {
     static const char *const names[] = {
         "WORKER",   "#RANK",    "STATE",     "#IN-FLIGHT", "#QUEUED",
@@ -80,10 +75,9 @@ void worker_ranks_print(const json_t *workers, bool headers)
         "#WSET",    "EVENTS",   NULL};
     struct table table;
     table_init(&table, names);
-    for (size_t i = 0; i < json_array_size(workers); i++) {
-        const json_t *worker = json_array_get(workers, i);
-        for (size_t at = 0; at < json_array_size(ranks_of(worker)); at++) {
-            add_rank(&table, worker, json_array_get(ranks_of(worker), at));
+    GV_EACH (worker, workers) {
+        GV_EACH (rank, ranks_of(worker)) {
+            add_rank(&table, &worker->info, rank);
         }
     }
     if (table.cell_count > 0) {
@@ -91,7 +85,9 @@ void worker_ranks_print(const json_t *workers, bool headers)
         table_print(&table, headers);
     }
     table_deinit(&table);
-    for (size_t i = 0; i < json_array_size(workers); i++) {
-        print_remark(json_array_get(workers, i));
+    GV_EACH (worker, workers) {
+        if (worker->data_parallel != nullptr) {
+            print_remark(worker->info.url, worker->data_parallel);
+        }
     }
 }

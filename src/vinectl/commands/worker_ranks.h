@@ -4,11 +4,11 @@
 
 #include "vinectl/vinectl.h"
 
-/** How many ranks of this element of /grapevine/v1/workers have `flag`, as "frozen". */
-size_t worker_ranks_count(const json_t *worker, const char *flag);
+/** How many ranks of the worker are lost, or else frozen, in words. NULL: none is. */
+const char *worker_ranks_fault(const struct gv_report_worker_details *worker);
 
 /** Print a table of the ranks of these `workers`, and why those of an engine are not used. Nothing
  * is printed if no engine has ranks. */
-void worker_ranks_print(const json_t *workers, bool headers);
+void worker_ranks_print(struct gv_report_worker_details_list workers, bool headers);
 
 #endif

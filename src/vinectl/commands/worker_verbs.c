@@ -96,14 +96,11 @@ static char *make_spec(const struct context *context, const char *url)
 /* ---- all verbs ---- */
 
 /* A loopback URL means the engine on the host of the node that was asked. */
-static void resolve_local(const json_t *list, char url[GV_WORKER_URL_MAX])
+static void resolve_local(const struct gv_report_worker_listing *list, char url[GV_WORKER_URL_MAX])
 {
-    size_t at;
-    json_t *worker;
-    json_array_foreach(json_object_get(list, "workers"), at, worker)
-    {
-        const char *local = text_of(worker, "local_url");
-        const char *named = text_of(worker, "url");
+    GV_EACH (worker, list->workers) {
+        const char *local = gv_or_empty(worker->info.local_url);
+        const char *named = worker->info.url;
         bool is_same = strcmp(local, url) == 0;
         if (is_same || gv_slice_is(gv_worker_engine_url(local), url)) {
             (void)gv_slice_copy_text(is_same ? gv_slice_text(named) : gv_worker_engine_url(named),
@@ -114,15 +111,13 @@ static void resolve_local(const json_t *list, char url[GV_WORKER_URL_MAX])
 }
 
 /* Set URL and id from what the user wrote: an id, a URL, or HOST:PORT. */
-static bool identify(const json_t *list, const char *word, struct gv_worker *target)
+static bool identify(const struct gv_report_worker_listing *list, const char *word,
+                     struct gv_worker *target)
 {
     char text[GV_URI_BYTES_MAX];
     struct gv_uri uri;
-    size_t at;
-    json_t *worker;
-    json_array_foreach(json_object_get(list, "workers"), at, worker)
-    {
-        word = strcmp(text_of(worker, "id"), word) == 0 ? text_of(worker, "url") : word;
+    GV_EACH (worker, list->workers) {
+        word = strcmp(worker->info.id, word) == 0 ? worker->info.url : word;
     }
     int len =
         snprintf(text, sizeof text, "%s%s", strstr(word, "://") == NULL ? "http://" : "", word);
@@ -138,30 +133,27 @@ static bool identify(const json_t *list, const char *word, struct gv_worker *tar
 }
 
 /* One of the workers at `url` that is not being removed, else one that is; or NULL. */
-static const json_t *find(const json_t *list, const char *url)
+static const struct gv_report_worker_info *find(const struct gv_report_worker_listing *list,
+                                                const char *url)
 {
-    const json_t *found = NULL;
-    size_t at;
-    json_t *worker;
-    json_array_foreach(json_object_get(list, "workers"), at, worker)
-    {
-        if (worker_is_at(worker, url) &&
-            (found == NULL || strcmp(text_of(found, "reason"), "removed") == 0)) {
-            found = worker;
+    const struct gv_report_worker_info *found = NULL;
+    GV_EACH (worker, list->workers) {
+        if (worker_is_at(&worker->info, url) &&
+            (found == NULL || strcmp(found->reason, "removed") == 0)) {
+            found = &worker->info;
         }
     }
     return found;
 }
 
 /* Why the verb makes no sense for this worker, which may be NULL; NULL: it does. */
-static const char *objection(const struct verb *verb, const json_t *known)
+static const char *objection(const struct verb *verb, const struct gv_report_worker_info *known)
 {
-    bool is_leaving = strcmp(text_of(known, "reason"), "removed") == 0;
+    bool is_leaving = known != nullptr && strcmp(known->reason, "removed") == 0;
     if (is_add(verb)) {
-        return known == NULL || is_leaving ? NULL
-               : strcmp(text_of(known, "reason"), "drained") == 0
-                   ? "it is there, but drained; undrain it"
-                   : "it is there already";
+        return known == NULL || is_leaving             ? NULL
+               : strcmp(known->reason, "drained") == 0 ? "it is there, but drained; undrain it"
+                                                       : "it is there already";
     }
     if (known == NULL) {
         return "there is no such worker; see vinectl workers";
@@ -172,22 +164,24 @@ static const char *objection(const struct verb *verb, const json_t *known)
     return is_leaving ? "it was removed; add it again" : NULL;
 }
 
-static void print_notes(const struct verb *verb, const json_t *list, const json_t *known)
+static void print_notes(const struct verb *verb, const struct gv_report_worker_listing *list,
+                        const struct gv_report_worker_info *known)
 {
-    const char *source = text_of(json_object_get(known, "labels"), "grapevine/discovery");
-    if (verb->goal == GOAL_REMOVED && source[0] != '\0') {
-        print_error("note: discovery (%s) may add it again; a drain would last", source);
-    } else if (!flag_of(list, "saves_workers")) {
+    const struct gv_report_named_text *source =
+        known != nullptr ? GV_REPORT_FIND(known->labels, name, "grapevine/discovery") : nullptr;
+    if (verb->goal == GOAL_REMOVED && source != nullptr && source->text[0] != '\0') {
+        print_error("note: discovery (%s) may add it again; a drain would last", source->text);
+    } else if (!list->saves_workers) {
         print_error(
             "note: node %s saves no workers (--state-dir); this lasts as long as one node runs",
-            text_of(list, "node"));
+            list->node);
     }
 }
 
 static enum outcome change(const struct context *context, const struct verb *verb,
-                           const json_t *list, struct gv_worker *target)
+                           const struct gv_report_worker_listing *list, struct gv_worker *target)
 {
-    const json_t *known = find(list, target->url);
+    const struct gv_report_worker_info *known = find(list, target->url);
     const char *why = objection(verb, known);
     if (why != NULL) {
         print_error("cannot %s %s: %s", verb->name, target->url, why);
@@ -203,9 +197,9 @@ static enum outcome change(const struct context *context, const struct verb *ver
     json_t *answer = ask_to(context, verb->method, path,
                             spec != NULL ? gv_slice_text(spec) : gv_slice_of(NULL, 0), &outcome);
     free(spec);
-    if (is_add(verb) && text_of(answer, "url")[0] != '\0') { /* the node may name it by its host */
-        (void)gv_slice_copy_text(gv_slice_text(text_of(answer, "url")), target->url,
-                                 sizeof target->url);
+    const char *url = DECODE(worker_change, answer).url;
+    if (is_add(verb) && url[0] != '\0') { /* the node may name it by its host */
+        (void)gv_slice_copy_text(gv_slice_text(url), target->url, sizeof target->url);
     }
     if (answer != NULL && context->no_wait) {
         outcome = members_name_absent(context, answer);
@@ -255,20 +249,21 @@ enum outcome worker_verb(const struct context *context)
     struct gv_worker target;
     enum outcome outcome = OUTCOME_OK;
     brief.timeout_ms = ASK_MS;
-    json_t *list = ask_one(&brief, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &outcome);
-    if (list == NULL) {
+    json_t *json = ask_one(&brief, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &outcome);
+    if (json == NULL) {
         return outcome;
     }
-    if (!identify(list, context->args[1], &target)) {
+    struct gv_report_worker_listing list = DECODE(worker_listing, json);
+    json_decref(json);
+    if (!identify(&list, context->args[1], &target)) {
         outcome = OUTCOME_USAGE;
     } else {
-        if (!is_add(verb) && find(list, target.url) == NULL) {
-            resolve_local(list, target.url);
+        if (!is_add(verb) && find(&list, target.url) == NULL) {
+            resolve_local(&list, target.url);
             gv_worker_identify(&target);
         }
-        outcome = verb->method != NULL ? change(&brief, verb, list, &target) : outcome;
+        outcome = verb->method != NULL ? change(&brief, verb, &list, &target) : outcome;
     }
-    json_decref(list);
     bool waits = outcome == OUTCOME_OK && (verb->method == NULL || !context->no_wait);
     return waits ? worker_wait(context, target.url, goal) : outcome;
 }

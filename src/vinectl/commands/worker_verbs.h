@@ -20,7 +20,7 @@ enum outcome worker_verb(const struct context *context);
  */
 enum outcome worker_wait(const struct context *context, const char *url, enum worker_goal goal);
 
-/** Is this element of /grapevine/v1/workers the worker at `url`, or a rank of that engine? */
-bool worker_is_at(const json_t *worker, const char *url);
+/** Is this the worker at `url`, or a rank of that engine? */
+bool worker_is_at(const struct gv_report_worker_info *worker, const char *url);
 
 #endif

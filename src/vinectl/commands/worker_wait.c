@@ -30,17 +30,16 @@ struct round {
     struct answers answers;  /* owned */
 };
 
-bool worker_is_at(const json_t *worker, const char *url)
+bool worker_is_at(const struct gv_report_worker_info *worker, const char *url)
 {
-    return strcmp(text_of(worker, "url"), url) == 0 ||
-           strcmp(text_of(worker, "dp_base_url"), url) == 0;
+    return strcmp(worker->url, url) == 0 || gv_text_is(worker->dp_base_url, url);
 }
 
-static void add_worker(struct round *round, const struct answer *answer, const json_t *worker,
-                       enum worker_goal goal)
+static void add_worker(struct round *round, const struct answer *answer,
+                       const struct gv_report_worker_info *worker, enum worker_goal goal)
 {
-    const char *status = text_of(worker, "status");
-    const char *reason = text_of(worker, "reason");
+    const char *status = worker->status;
+    const char *reason = worker->reason;
     bool is_reached = strcmp(status, goal == GOAL_READY ? "ready" : "draining") == 0 ||
                       (goal == GOAL_READY && strcmp(reason, GV_REASON_LOOPBACK_ONLY) == 0);
     if (is_reached || round->is_hopeless) {
@@ -56,14 +55,12 @@ static void add_node(struct round *round, const struct answer *answer, const cha
 {
     bool is_listed = false;
     uint64_t in_flight = 0; /* of all nodes, as this one knows them */
-    size_t at;
-    json_t *worker;
-    json_array_foreach(json_object_get(answer->json, "workers"), at, worker)
-    {
-        if (worker_is_at(worker, url)) {
+    struct gv_report_worker_listing listing = DECODE(worker_listing, answer->json);
+    GV_EACH (worker, listing.workers) {
+        if (worker_is_at(&worker->info, url)) {
             is_listed = true;
-            in_flight += number_of(worker, "in_flight");
-            add_worker(round, answer, worker, goal);
+            in_flight += worker->use.in_flight;
+            add_worker(round, answer, &worker->info, goal);
         }
     }
     if (goal == GOAL_READY && !is_listed && !round->is_hopeless) {
@@ -191,6 +188,7 @@ enum outcome worker_wait(const struct context *context, const char *url, enum wo
             shown_ms = now_ms;
         }
         held = holds;
+        gv_report_memory_clear(scratch);
         pause_ms(PAUSE_MS);
     }
 }

@@ -106,16 +106,23 @@ static void kill_engine(struct chat *chat)
     }
 }
 
+static uint64_t count_in(const json_t *object, const char *name)
+{
+    json_int_t count = json_integer_value(json_object_get(object, name));
+    return count > 0 ? (uint64_t)count : 0;
+}
+
 static void read_event(struct chat *chat, const json_t *event)
 {
     const json_t *usage = json_object_get(event, "usage");
     if (json_is_object(usage)) {
-        chat->prompt_tokens = number_of(usage, "prompt_tokens");
+        chat->prompt_tokens = count_in(usage, "prompt_tokens");
         chat->cached_tokens =
-            number_of(json_object_get(usage, "prompt_tokens_details"), "cached_tokens");
+            count_in(json_object_get(usage, "prompt_tokens_details"), "cached_tokens");
     }
     const json_t *choice = json_array_get(json_object_get(event, "choices"), 0);
-    const char *piece = text_of(json_object_get(choice, "delta"), "content");
+    const char *piece = gv_or_empty(
+        json_string_value(json_object_get(json_object_get(choice, "delta"), "content")));
     if (!chat->prints || piece[0] == '\0') {
         return;
     }

@@ -162,20 +162,37 @@ static enum outcome start_new_node(struct cluster *cluster, size_t index)
 
 /* ---- waiting until it is ready ---- */
 
-/* Whether the array `list` of a response has at least `count` items, each with this status. */
-static bool lists_only(const struct fetch *fetch, const char *list, size_t count,
-                       const char *status)
+/* The response, in `scratch`, or NULL. The user's options may demand a key. */
+static json_t *read_response(const struct fetch *fetch, bool *is_refused)
 {
     char error[ERROR_BYTES];
     enum outcome outcome = OUTCOME_OK;
-    json_t *json = request_read(fetch, error, &outcome);
-    const json_t *items = json_object_get(json, list);
-    bool holds = json_array_size(items) >= count;
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        holds = holds && strcmp(text_of(json_array_get(items, i), "status"), status) == 0;
+    json_t *json = gv_report_keep(scratch, request_read(fetch, error, &outcome));
+    *is_refused = outcome == OUTCOME_REFUSED;
+    return json;
+}
+
+static bool has_all_nodes(const struct fetch *fetch)
+{
+    bool is_refused;
+    struct gv_report_nodes list = DECODE(nodes, read_response(fetch, &is_refused));
+    bool holds = list.nodes.count >= DEMO_NODES;
+    GV_EACH (node, list.nodes) {
+        holds = holds && strcmp(node->status, "alive") == 0;
     }
-    json_decref(json);
-    return holds || outcome == OUTCOME_REFUSED; /* the user's options may demand a key */
+    return holds || is_refused;
+}
+
+static bool has_ready_workers(const struct fetch *fetch)
+{
+    bool is_refused;
+    struct gv_report_worker_listing list =
+        DECODE(worker_listing, read_response(fetch, &is_refused));
+    bool holds = list.workers.count > 0;
+    GV_EACH (worker, list.workers) {
+        holds = holds && strcmp(worker->info.status, "ready") == 0;
+    }
+    return holds || is_refused;
 }
 
 /* What the node still waits for; NULL: it is ready. */
@@ -191,9 +208,9 @@ static const char *find_obstacle(const struct demo_node *node)
     const char *obstacle = NULL;
     if (fetches[0].err != GV_OK) {
         obstacle = "does not respond in plain HTTP on " DEMO_HOST;
-    } else if (!lists_only(&fetches[0], "nodes", DEMO_NODES, "alive")) {
+    } else if (!has_all_nodes(&fetches[0])) {
         obstacle = "has not found the other nodes";
-    } else if (!lists_only(&fetches[1], "workers", 1, "ready")) {
+    } else if (!has_ready_workers(&fetches[1])) {
         obstacle = "has no workers, or one that is not ready";
     } else if (fetches[2].status != 200) {
         obstacle = "takes no requests";
@@ -219,6 +236,7 @@ static enum outcome await_nodes(const struct cluster *cluster)
                 print_error("after %d s, the node %s %s", READY_S, demo_node_names[i], obstacle);
                 return OUTCOME_TIMEOUT;
             }
+            gv_report_memory_clear(scratch);
             pause_ms(POLL_MS);
         }
     }
@@ -246,17 +264,16 @@ enum outcome cluster_start(struct cluster *cluster)
     return outcome == OUTCOME_OK ? await_nodes(cluster) : outcome;
 }
 
-json_t *cluster_fetch_workers(const struct cluster *cluster)
+struct gv_report_worker_details_list cluster_fetch_workers(const struct cluster *cluster)
 {
     char url[URL_BYTES];
     snprintf(url, sizeof url, DEMO_URL "%s", cluster->nodes[0].admin_port);
     struct fetch fetch = {.url = url, .path = "/grapevine/v1/workers"};
     fetch_all(&fetch, 1, &(struct fetch_options){.timeout_ms = READY_S * UINT64_C(1000)});
-    char error[ERROR_BYTES];
-    enum outcome outcome = OUTCOME_OK;
-    json_t *json = request_read(&fetch, error, &outcome);
+    bool is_refused;
+    json_t *json = read_response(&fetch, &is_refused);
     fetch_deinit(&fetch);
-    return json;
+    return DECODE(worker_listing, json).workers;
 }
 
 /* ---- supervising ---- */

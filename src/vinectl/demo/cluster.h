@@ -50,9 +50,9 @@ struct demo_role cluster_role(const struct cluster *cluster, size_t index);
  * is explained on stderr. Call children_stop() afterwards in either case. */
 enum outcome cluster_start(struct cluster *cluster);
 
-/** The first node's response to /grapevine/v1/workers, which the caller owns. NULL: it gave none,
- * as when the user's options demand a key. */
-json_t *cluster_fetch_workers(const struct cluster *cluster);
+/** The workers of the first node, in `scratch`. There are none if it does not list them, as when
+ * the user's options demand a key. */
+struct gv_report_worker_details_list cluster_fetch_workers(const struct cluster *cluster);
 
 /** Start again what the user kills or stops. It returns only when a program has failed, and says
  * which. */
