@@ -1,4 +1,4 @@
-/* basics.c - works on the simple lists and maps of records/basics.def; see report.h. */
+/* lists.c - works on the simple lists and maps of records/basics.def; see report.h. */
 #include "grapevine/report/report.h"
 
 #include <string.h>
