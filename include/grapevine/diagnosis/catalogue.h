@@ -17,6 +17,12 @@ enum gv_finding_id {
     GV_FINDING_COUNT
 };
 
+#define X(...)
+#define DETAIL(name, text) constexpr char GV_DETAIL_##name[] = text;
+#include "grapevine/diagnosis/catalogue.def"
+#undef DETAIL
+#undef X
+
 enum gv_impact {
     GV_IMPACT_OUTAGE = 0, /* this and the next degrade the cluster */
     GV_IMPACT_FAULT,

@@ -45,7 +45,7 @@ void gv_exam_check_answer(struct gv_exam *exam)
 static void report_no_cache(struct gv_exam *exam, const char *detail)
 {
     exam->info.is_cache_off = true;
-    gv_exam_record(exam, "prefix_cache", false);
+    GV_EXAM_RECORD(exam, prefix_cache, false);
     gv_exam_report(exam, GV_FINDING_NO_CACHE, &exam->engine->flags.prefix_cache, detail);
 }
 
@@ -56,33 +56,28 @@ static void judge_misses(struct gv_exam *exam)
     bool says_it_caches = exam->info.block_tokens > 0;
     /* SGLang leaves a count of 0 out. */
     bool is_counted = exam->generation.usage.found[GV_USAGE_CACHED] || exam->info.reports_cached;
-    gv_exam_record(exam, "cached_tokens", is_counted);
+    GV_EXAM_RECORD(exam, cached_tokens, is_counted);
     if (!is_counted) {
         if (says_it_caches) {
-            gv_exam_record(exam, "prefix_cache", true);
+            GV_EXAM_RECORD(exam, prefix_cache, true);
         }
         gv_exam_report(exam, GV_FINDING_NO_CACHED_TOKENS, &exam->engine->flags.cached_tokens, "");
     } else if (exam->is_full) {
-        gv_exam_report(exam, GV_FINDING_UNTRIED, NULL,
-                       "a repeated prompt had no hit, but other requests may have evicted it");
+        gv_exam_report(exam, GV_FINDING_UNTRIED, NULL, GV_DETAIL_NO_HIT_WHILE_FULL);
     } else if (says_it_caches) {
-        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                       "it says that prefix caching is on, but a repeated prompt had no hit; its "
-                       "memory may be full, or several engines may share this URL");
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, GV_DETAIL_NO_HIT_WHILE_CACHING);
     } else if (exam->info.capacity_tokens == 0) {
-        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                       "a repeated prompt had no hit; prefix caching is off, or its blocks are "
-                       "longer than that prompt");
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, GV_DETAIL_NO_HIT_WITHOUT_SIZE);
     } else {
-        report_no_cache(exam, "a repeated prompt had no cached token");
+        report_no_cache(exam, GV_DETAIL_NO_HIT);
     }
 }
 
 static void on_repeated(struct gv_exam *exam)
 {
     if (exam->generation.usage.tokens[GV_USAGE_CACHED] > 0) {
-        gv_exam_record(exam, "prefix_cache", true);
-        gv_exam_record(exam, "cached_tokens", true);
+        GV_EXAM_RECORD(exam, prefix_cache, true);
+        GV_EXAM_RECORD(exam, cached_tokens, true);
     } else if (exam->info.is_cache_off) {
         report_no_cache(exam, "");
     } else if (++exam->count < REPEATS_MAX) {
@@ -147,8 +142,7 @@ static void report_silence(struct gv_exam *exam, const struct gv_worker *target)
     char detail[112];
     /* Nodes learn the ports of a restarted engine only with their next health check. */
     if (gv_load_belief(exam->shared->node->load, target->index).events == GV_EVENTS_NONE) {
-        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                       "no node listens to its KV cache events yet");
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, GV_DETAIL_NO_LISTENER);
         return;
     }
     (void)find_ports(exam, &ports);
@@ -158,7 +152,7 @@ static void report_silence(struct gv_exam *exam, const struct gv_worker *target)
     }
     (void)snprintf(detail, sizeof detail, "new prompts%s caused no event on port %u", rank,
                    (unsigned)(ports.replay != 0 ? ports.replay : ports.events));
-    gv_exam_record(exam, "events", false);
+    GV_EXAM_RECORD(exam, events, false);
     gv_exam_report(exam, GV_FINDING_SILENT_EVENTS, NULL, detail);
 }
 
@@ -180,7 +174,7 @@ static void await_events(struct gv_exam *exam)
 {
     const struct gv_worker *silent = find_silent(exam, 0);
     if (silent == NULL) {
-        gv_exam_record(exam, "events", true);
+        GV_EXAM_RECORD(exam, events, true);
         gv_exam_next(exam);
     } else if (gv_loop_now_ms(exam->shared->loop) < exam->wait_until_ms) {
         exam->on_tick = await_events;
@@ -208,12 +202,9 @@ void gv_exam_check_events(struct gv_exam *exam)
     } else if (ports.events != 0) {
         prompt_next_rank(exam);
     } else {
-        gv_exam_record(exam, "events", false);
+        GV_EXAM_RECORD(exam, events, false);
         gv_exam_report(exam, GV_FINDING_NO_EVENTS, flag,
-                       exam->info.sends_events_away
-                           ? "it connects to its endpoint instead of listening; to keep that, add "
-                             "a replay_endpoint"
-                           : "");
+                       exam->info.sends_events_away ? GV_DETAIL_EVENTS_SENT_AWAY : "");
         gv_exam_next(exam);
     }
 }

@@ -9,7 +9,8 @@
  *     store_checks.c      loading what another member of a KV store has computed
  *     generation.c        one answer, of an engine alone or of a prefill/decode pair
  *     node_checks.c       what the node knows without asking an engine
- *     problems.c          the words for everything that can be found
+ *
+ * grapevine/diagnosis/catalogue.def has the words for everything that these probes can find.
  *
  * Requests bypass the data plane, on connections of their own. So tries, estimates, circuit
  * breakers, queues and bills never see them. Providers are not among a view's workers, and get

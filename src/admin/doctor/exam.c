@@ -23,7 +23,7 @@ static void init_leg(struct gv_exam *exam, struct gv_exam_leg *leg, struct gv_en
 }
 
 struct gv_exam *gv_exam_new(const struct gv_exam_shared *shared, const struct gv_worker *worker,
-                            json_t *result)
+                            struct gv_report_exam *result)
 {
     struct gv_exam *exam = gv_mem_new(GV_MEM_GENERAL, sizeof *exam);
     if (exam == NULL) {
@@ -93,23 +93,19 @@ void gv_exam_tick(struct gv_exam *exam)
 
 /* ---- results ---- */
 
-void gv_exam_record(struct gv_exam *exam, const char *check, bool works)
+void gv_exam_record(const struct gv_exam *exam, struct gv_maybe_flag *check, bool works)
 {
     if (exam->examined == NULL) {
-        json_object_set_new(json_object_get(exam->result, "checks"), check, json_boolean(works));
+        *check = gv_known_flag(works);
     }
 }
 
 void gv_exam_report(struct gv_exam *exam, enum gv_finding_id problem,
                     const struct gv_engine_flag *flag, const char *detail)
 {
-    const char *url = gv_json_text(exam->result, "url");
-    struct gv_report_memory memory;
-    gv_report_memory_init(&memory);
     struct gv_report_observation seen =
-        gv_findings_observe_engine(&memory, problem, flag, url, detail);
-    json_array_append_new(exam->shared->findings, GV_REPORT_ENCODE(&memory, observation, &seen));
-    gv_report_memory_deinit(&memory);
+        gv_findings_observe_engine(exam->shared->memory, problem, flag, exam->result->url, detail);
+    GV_REPORT_APPEND(exam->shared->memory, exam->shared->findings, &seen);
 }
 
 void gv_exam_end(struct gv_exam *exam, enum gv_finding_id problem, const char *detail)
@@ -194,7 +190,7 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
         (response->status == 403 && leg->path == gv_sample_path(exam->generation.api));
     if (leg == &exam->own && (is_key_refused || gv_exam_is_unavailable(response))) {
         if (is_key_refused) {
-            gv_exam_record(exam, "key", false);
+            GV_EXAM_RECORD(exam, key, false);
         }
         gv_exam_describe(leg, response, detail);
         gv_exam_end(exam, is_key_refused ? GV_FINDING_KEY : GV_FINDING_UNTRIED, detail);

@@ -30,9 +30,10 @@ struct gv_exam_shared {
     const struct gv_registry_view *view;
     struct gv_loop *loop;
     struct gv_endpoints *engines;
-    struct gv_endpoints *services; /* Mooncake's bootstrap services, by their workers' indexes */
-    const gv_exam_step_fn *steps;  /* NULL ends the list */
-    json_t *findings;
+    struct gv_endpoints *services;   /* Mooncake's bootstrap services, by their workers' indexes */
+    const gv_exam_step_fn *steps;    /* NULL ends the list */
+    struct gv_report_memory *memory; /* for the findings and the results */
+    struct gv_report_observation_list *findings;
     uint64_t answer_ms; /* the time limit of one request */
 };
 
@@ -96,11 +97,11 @@ struct gv_exam {
     struct gv_list link;
     const struct gv_exam_shared *shared; /* borrowed, as the next two */
     const struct gv_engine *engine;
-    json_t *result;             /* the engine's item in the response */
-    uint32_t rank;              /* that gets the requests, if the worker stands for several */
-    struct gv_engine_info info; /* owned, as the next one */
-    struct gv_buf body;         /* of the next request */
-    struct gv_buf decode_body;  /* owned: it waits while decode's counters are read */
+    struct gv_report_exam *result; /* the engine's item in the response */
+    uint32_t rank;                 /* that gets the requests, if the worker stands for several */
+    struct gv_engine_info info;    /* owned, as the next one */
+    struct gv_buf body;            /* of the next request */
+    struct gv_buf decode_body;     /* owned: it waits while decode's counters are read */
     struct gv_exam_leg own;
     struct gv_exam_leg partner; /* the other worker of a pair */
     struct gv_exam_leg service; /* Mooncake's bootstrap service */
@@ -121,7 +122,7 @@ struct gv_exam {
 
 /** Prepare the exam of `worker`, which gv_exam_next() begins. NULL: there is no memory. */
 struct gv_exam *gv_exam_new(const struct gv_exam_shared *shared, const struct gv_worker *worker,
-                            json_t *result);
+                            struct gv_report_exam *result);
 
 /** Cancel its requests, close its connections, and free it. */
 void gv_exam_free(struct gv_exam *exam);
@@ -165,8 +166,10 @@ void gv_exam_describe(const struct gv_exam_leg *leg, const struct gv_http_call_r
 
 /* ---- results ---- */
 
-/** Record whether the engine has the feature `check`. */
-void gv_exam_record(struct gv_exam *exam, const char *check, bool works);
+/** Record whether the engine has the feature `check`, a field of the record engine_checks. */
+#define GV_EXAM_RECORD(exam, check, works)                                                         \
+    gv_exam_record(exam, &(exam)->result->checks.check, works)
+void gv_exam_record(const struct gv_exam *exam, struct gv_maybe_flag *check, bool works);
 
 /** Add a problem of this engine to the findings; see gv_findings_observe_engine(). */
 void gv_exam_report(struct gv_exam *exam, enum gv_finding_id problem,

@@ -130,7 +130,7 @@ static void fail_pair(struct gv_exam_leg *leg, enum gv_finding_id problem, const
                    leg == &exam->service ? "bootstrap service" : gv_pool_name(leg->worker->pool),
                    failure);
     if (problem != GV_FINDING_UNTRIED) {
-        gv_exam_record(exam, "handover", false);
+        GV_EXAM_RECORD(exam, handover, false);
     }
     gv_exam_end(exam, problem, detail);
 }
@@ -143,7 +143,7 @@ static bool take_answer(struct gv_exam_leg *leg, const struct gv_http_call_respo
     uint16_t status = response->status;
     if (status == 200) {
         if (leg == &exam->own) {
-            gv_exam_record(exam, "key", true);
+            GV_EXAM_RECORD(exam, key, true);
             exam->generation.usage = usage_of(exam, response->body);
         }
         return true;
@@ -182,11 +182,10 @@ static void finish_if_answered(struct gv_exam *exam)
     if (exam->partner.worker == NULL) {
         exam->generation.on_done(exam);
     } else if (gv_engine_find(leg_of(exam, GV_POOL_DECODE)->worker->runtime) == &gv_engine_sglang) {
-        gv_exam_record(exam, "handover", true);
+        GV_EXAM_RECORD(exam, handover, true);
         exam->generation.on_done(exam);
     } else {
-        leave_unproved(exam,
-                       "decode is of an unknown kind, and may have computed the prompt itself");
+        leave_unproved(exam, GV_DETAIL_UNKNOWN_DECODE);
     }
 }
 
@@ -248,16 +247,16 @@ static void judge_transfer(struct gv_exam *exam, bool has_received)
     struct gv_exam_transfer *transfer = &exam->generation.transfer;
     if (has_received) {
         transfer->is_judged = true;
-        gv_exam_record(exam, "handover", true);
+        GV_EXAM_RECORD(exam, handover, true);
         exam->generation.on_done(exam);
         return;
     }
     exam->nonce += 1; /* decode has now cached this prompt itself */
-    const char *failure = "it computed the prompt itself";
+    const char *failure = GV_DETAIL_RECOMPUTED;
     if (has_protocol(exam, "vllm-store")) {
-        failure = "it did not find the prompt in the store";
+        failure = GV_DETAIL_NOT_IN_STORE;
     } else if (has_protocol(exam, "vllm") && !transfer->has_params) {
-        failure = "it got no kv_transfer_params from prefill, and computed the prompt itself";
+        failure = GV_DETAIL_NO_PARAMS_RECEIVED;
     }
     fail_pair(leg_of(exam, GV_POOL_DECODE), GV_FINDING_NO_HANDOVER, failure);
 }
@@ -269,9 +268,7 @@ static void doubt_transfer(struct gv_exam *exam, bool may_retry)
         exam->nonce += 1;
         exam->on_tick = begin;
     } else {
-        leave_unproved(exam,
-                       "without cached tokens in the responses of decode, a KV transfer shows "
-                       "only in the counters of an idle vLLM");
+        leave_unproved(exam, GV_DETAIL_TRANSFER_UNSEEN);
     }
 }
 
@@ -407,8 +404,7 @@ static void on_prefilled(struct gv_exam *exam, const struct gv_http_call_respons
     bool hands_over = gv_pair_hands_over(response->body);
     exam->generation.transfer.has_params = hands_over;
     if (!hands_over && !gv_pair_is_unfinished(response->body)) {
-        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                       "the response ended with its first token, so there was nothing to transfer");
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, GV_DETAIL_NOTHING_TO_TRANSFER);
         exam->generation.on_done(exam);
     } else if (has_protocol(exam, "vllm-mooncake")) {
         struct gv_worker *service = &exam->generation.service;
@@ -418,7 +414,7 @@ static void on_prefilled(struct gv_exam *exam, const struct gv_http_call_respons
         gv_exam_set_worker(&exam->service, service);
         gv_exam_send(&exam->service, GV_MOONCAKE_QUERY_PATH, gv_slice_of(NULL, 0), on_engine_ids);
     } else if (!hands_over && has_protocol(exam, "vllm") && protocol_of(exam).is_given) {
-        fail_pair(prefill, GV_FINDING_NO_HANDOVER, "its response has no kv_transfer_params");
+        fail_pair(prefill, GV_FINDING_NO_HANDOVER, GV_DETAIL_NO_PARAMS_SENT);
     } else {
         send_decode(exam, response->body);
     }
@@ -458,10 +454,10 @@ static void begin(struct gv_exam *exam)
     const char *protocol = protocol_of(exam).name;
     char detail[GV_FINDINGS_PROTOCOL_BYTES];
     if (exam->partner.worker == NULL) {
-        gv_exam_record(exam, "handover", false);
+        GV_EXAM_RECORD(exam, handover, false);
         gv_exam_end(exam, GV_FINDING_NO_PARTNER, "");
     } else if (gv_findings_has_other_protocol(exam->own.worker, protocol, detail)) {
-        gv_exam_record(exam, "handover", false);
+        GV_EXAM_RECORD(exam, handover, false);
         gv_exam_end(exam, GV_FINDING_OTHER_PROTOCOL, detail);
     } else if (gv_findings_has_other_protocol(exam->partner.worker, protocol, detail)) {
         fail_pair(&exam->partner, GV_FINDING_OTHER_PROTOCOL, detail);

@@ -44,9 +44,8 @@ void gv_exam_read_models(struct gv_exam *exam)
 static void judge_ranks(struct gv_exam *exam)
 {
     const struct gv_worker *worker = exam->own.worker;
-    struct gv_report_memory memory;
-    gv_report_memory_init(&memory);
-    struct gv_report_line_list apis = gv_rank_state_ignored_apis(&memory, worker);
+    struct gv_report_memory *memory = exam->shared->memory;
+    struct gv_report_line_list apis = gv_rank_state_ignored_apis(memory, worker);
     if (worker->rank_routing == GV_RANK_ROUTING_OFF ||
         worker->rank_routing == GV_RANK_ROUTING_POLICY) {
         char detail[GV_EXAM_DETAIL_BYTES];
@@ -56,21 +55,18 @@ static void judge_ranks(struct gv_exam *exam)
         gv_exam_report(exam, GV_FINDING_RANKS_UNUSED, NULL, detail);
     } else if (worker->rank_routing == GV_RANK_ROUTING_NONE && exam->info.dp_size > 1 &&
                exam->own.uri.dp_rank < 0) {
-        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                       "it has data-parallel ranks that the node does not know yet, or has no room "
-                       "for; in that case the log has worker.ranks_unused");
+        gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, GV_DETAIL_UNKNOWN_RANKS);
     } else if (worker->rank_count > 0 && apis.count > 0) {
         gv_exam_report(exam, GV_FINDING_RANKS_PARTLY_IGNORED, NULL,
-                       gv_report_join(&memory, &apis, apis.count));
+                       gv_report_join(memory, &apis, apis.count));
     }
-    gv_report_memory_deinit(&memory);
 }
 
 static void judge_metadata(struct gv_exam *exam)
 {
     judge_ranks(exam);
     if (exam->engine->loads_on_demand || exam->info.sleep != GV_ENGINE_AWAKE) {
-        gv_exam_end(exam, GV_FINDING_LEFT_OUT, "a request could make it load a model");
+        gv_exam_end(exam, GV_FINDING_LEFT_OUT, GV_DETAIL_LOADS_ON_DEMAND);
     } else {
         gv_exam_next(exam);
     }
@@ -106,12 +102,12 @@ static void judge_reports(struct gv_exam *exam, bool has_load)
     /* Without a flag that could have changed, the size that the node knows still holds. */
     bool has_size = exam->info.capacity_tokens > 0 ||
                     (flag->name == NULL && exam->own.worker->capacity_tokens > 0);
-    gv_exam_record(exam, "size", has_size);
+    GV_EXAM_RECORD(exam, size, has_size);
     if (!has_size) {
         gv_exam_report(exam, GV_FINDING_NO_SIZE, flag, "");
     }
     if (exam->shared->node->config->load_monitor_interval_ms > 0) {
-        gv_exam_record(exam, "load", has_load);
+        GV_EXAM_RECORD(exam, load, has_load);
         if (!has_load) {
             gv_exam_report(exam, GV_FINDING_NO_LOAD, &exam->engine->flags.load, "");
         }
@@ -138,8 +134,8 @@ static void on_load(struct gv_exam *exam, const struct gv_http_call_response *re
         /* That flag only empties the answer, so it is not the cause. */
         char detail[GV_EXAM_DETAIL_BYTES];
         gv_exam_describe(&exam->own, response, detail);
-        gv_exam_record(exam, "size", false);
-        gv_exam_record(exam, "load", false);
+        GV_EXAM_RECORD(exam, size, false);
+        GV_EXAM_RECORD(exam, load, false);
         gv_exam_report(exam, GV_FINDING_NO_METRICS, NULL, detail);
         gv_exam_next(exam);
     } else if (!has_failed(exam, response)) {

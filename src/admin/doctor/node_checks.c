@@ -14,25 +14,15 @@
 
 #include <stdio.h>
 
-static void add(json_t *findings, enum gv_finding_id problem, const char *subject,
-                const char *detail)
+static void add(void *owner, enum gv_finding_id problem, const char *subject, const char *detail)
 {
-    struct gv_report_memory memory;
-    gv_report_memory_init(&memory);
-    struct gv_report_observation seen = gv_observation(&memory, problem, subject, detail);
-    json_array_append_new(findings, GV_REPORT_ENCODE(&memory, observation, &seen));
-    gv_report_memory_deinit(&memory);
-}
-
-static void add_reported(void *findings, enum gv_finding_id problem, const char *source,
-                         const char *why)
-{
-    add(findings, problem, source, why);
+    struct gv_findings *findings = owner;
+    gv_observe(findings->memory, &findings->observations, problem, subject, detail);
 }
 
 /* A worker that wants a key stays ready if clients may bring that key. Only its reason shows it. */
 static void check_workers(struct gv_load_table *load, const struct gv_registry_view *view,
-                          json_t *findings)
+                          struct gv_findings *findings)
 {
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
@@ -41,8 +31,7 @@ static void check_workers(struct gv_load_table *load, const struct gv_registry_v
         }
         if (strstr(worker->reason, "API key") != NULL) {
             add(findings, GV_FINDING_KEY, worker->url,
-                gv_worker_key(worker)[0] != '\0' ? "it refuses the node's key"
-                                                 : "the node has no key for it");
+                gv_worker_key(worker)[0] != '\0' ? GV_DETAIL_REFUSES_KEY : GV_DETAIL_LACKS_KEY);
         } else if (gv_outlier_get(load, worker->index).is_frozen) {
             add(findings, GV_FINDING_FROZEN, worker->url, "");
         } else if (gv_worker_is_loopback_only(worker)) {
@@ -55,15 +44,14 @@ static void check_workers(struct gv_load_table *load, const struct gv_registry_v
 }
 
 /* A request to a provider costs money, so only what it has answered to clients is reported. */
-static void check_providers(const struct gv_providers *providers, json_t *findings)
+static void check_providers(const struct gv_providers *providers, struct gv_findings *findings)
 {
     for (uint32_t i = 0; i < gv_providers_model_count(providers); i++) {
         const struct gv_provider_model *model = providers->models[i];
         enum gv_provider_pause pause = gv_provider_condition(model, gv_clock_wall_ms()).pause;
         if (pause == GV_PAUSE_NO_CREDIT || pause == GV_PAUSE_REFUSED) {
             add(findings, GV_FINDING_PROVIDER, model->name,
-                pause == GV_PAUSE_NO_CREDIT ? "the credit is used up"
-                                            : "it refuses the key or the model");
+                pause == GV_PAUSE_NO_CREDIT ? GV_DETAIL_NO_CREDIT : GV_DETAIL_PROVIDER_REFUSES);
         }
         struct gv_provider_rejections rejections =
             gv_provider_rejections(model, gv_clock_wall_ms());
@@ -130,7 +118,7 @@ static json_t *list_tenants(const struct gv_config *config)
 }
 
 static void check_limits(const struct gv_config *config, const struct gv_registry_view *view,
-                         json_t *findings)
+                         struct gv_findings *findings)
 {
     json_t *models = list_models(view);
     json_t *tenants = list_tenants(config);
@@ -160,7 +148,7 @@ static void check_limits(const struct gv_config *config, const struct gv_registr
 /* ---- allowlists ---- */
 
 static void check_refusals(const struct gv_config *config, const struct gv_registry_view *view,
-                           json_t *findings)
+                           struct gv_findings *findings)
 {
     struct gv_lockout recent[GV_LOCKOUTS_MAX];
     uint32_t count = gv_lockouts_recent(gv_clock_us() / 1000, recent);
@@ -178,7 +166,7 @@ static void check_refusals(const struct gv_config *config, const struct gv_regis
 /* A name that some tenants cannot use may be another team's, and is worth only a note. One that
  * no caller can use is a fault. */
 static void check_name(const struct gv_config *config, const struct gv_registry_view *view,
-                       const char *name, json_t *findings)
+                       const char *name, struct gv_findings *findings)
 {
     bool has_user = config->api_keys.count > 0 || config->tenant_api_keys.count == 0;
     struct gv_slice excluded = {};
@@ -196,7 +184,7 @@ static void check_name(const struct gv_config *config, const struct gv_registry_
         (void)snprintf(detail, sizeof detail, "for example, not tenant %.*s", (int)excluded.len,
                        (const char *)excluded.data);
         add(findings, has_user ? GV_FINDING_NOT_FOR_ALL : GV_FINDING_LOCKED_OUT, name,
-            has_user ? detail : "no tenant can use it");
+            has_user ? detail : GV_DETAIL_NO_TENANT);
     }
 }
 
@@ -206,21 +194,22 @@ void gv_doctor_check_node(const struct gv_admin_parts *parts,
     (void)request;
     const struct gv_proxy_shared *shared = parts->shared;
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
-    json_t *findings = json_array();
+    struct gv_findings findings = {.memory = &response->memory};
     if (view->count == 0 && gv_providers_model_count(view->providers) == 0) {
-        add(findings, GV_FINDING_NO_WORKERS, shared->node_name, "");
+        add(&findings, GV_FINDING_NO_WORKERS, shared->node_name, "");
     }
-    gv_discovery_diagnose(parts->discovery, add_reported, findings);
-    gv_findings_diagnose_ports(shared, view, add_reported, findings);
-    gv_findings_diagnose_ranks(shared, view, add_reported, findings);
-    check_workers(shared->load, view, findings);
-    check_providers(view->providers, findings);
-    check_limits(shared->config, view, findings);
-    check_refusals(shared->config, view, findings);
+    gv_discovery_diagnose(parts->discovery, add, &findings);
+    gv_findings_diagnose_ports(shared, view, add, &findings);
+    gv_findings_diagnose_ranks(shared, view, add, &findings);
+    check_workers(shared->load, view, &findings);
+    check_providers(view->providers, &findings);
+    check_limits(shared->config, view, &findings);
+    check_refusals(shared->config, view, &findings);
     for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
-        check_name(shared->config, view, gv_names_get(view->names, i)->name, findings);
+        check_name(shared->config, view, gv_names_get(view->names, i)->name, &findings);
     }
     gv_registry_release(shared->registry, view);
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:o}", "node", shared->node_name, "findings", findings));
+    const struct gv_report_node_check report = {.responder.node = shared->node_name,
+                                                .findings = findings.observations};
+    GV_RESPOND(response, 200, node_check, &report);
 }

@@ -31,14 +31,14 @@ static const gv_exam_step_fn steps[] = {
     gv_exam_check_streams, gv_exam_check_store,    NULL};
 
 struct run {
-    struct gv_exam_shared shared;     /* its endpoints and findings are owned */
-    struct gv_timer *timer;           /* owned, as the next three */
+    struct gv_exam_shared shared;     /* its endpoints are owned */
+    struct gv_timer *timer;           /* owned, as the next two */
     const struct gv_worker **workers; /* one of each engine */
-    json_t *results;                  /* an item for each of `workers` */
+    struct gv_report_memory memory;
+    struct gv_report_doctor_run report; /* its engines are those of `workers` */
     struct gv_list exams;
     struct gv_fan_out *fan_out; /* borrowed; it owns the run */
     uint32_t worker_count;
-    uint32_t selected_count; /* of workers, also those that are not ready */
     uint32_t begun_count;
     uint32_t exam_count; /* in `exams` */
     uint64_t ends_at_ms;
@@ -64,13 +64,17 @@ static bool is_selected(const struct gv_worker *worker, struct gv_slice name)
     return has_url(worker, name) || (has_model && worker->state != GV_WORKER_DRAINING);
 }
 
-static json_t *new_result(const struct gv_worker *worker)
+static void add_engine(struct run *run, const struct gv_worker *worker)
 {
     struct gv_slice url = gv_worker_engine_url(worker->url);
-    return json_pack("{s:s%, s:s, s:s, s:o?, s:{}, s:{}}", "url", (const char *)url.data, url.len,
-                     "kind", worker->runtime, "pool", gv_pool_name(worker->pool), "model",
-                     worker->model_count > 0 ? json_string(worker->models[0]) : NULL, "checks",
-                     "continues");
+    const struct gv_report_exam result = {
+        .url = gv_report_print(&run->memory, "%.*s", (int)url.len, (const char *)url.data),
+        .kind = worker->runtime,
+        .pool = gv_pool_name(worker->pool),
+        .model = worker->model_count > 0 ? worker->models[0] : nullptr,
+    };
+    run->workers[run->worker_count++] = worker;
+    GV_REPORT_APPEND(&run->memory, &run->report.engines, &result);
 }
 
 /* The ranks of an engine are adjacent in the view. false: there is no memory. */
@@ -83,15 +87,14 @@ static bool choose_engines(struct run *run, struct gv_slice name)
         if (!is_selected(worker, name)) {
             continue;
         }
-        run->selected_count += 1;
+        run->report.selected += 1;
         if ((worker->state == GV_WORKER_READY || worker->state == GV_WORKER_DRAINING) &&
             (run->worker_count == 0 ||
              run->workers[run->worker_count - 1]->engine != worker->engine)) {
-            run->workers[run->worker_count++] = worker;
-            json_array_append_new(run->results, new_result(worker));
+            add_engine(run, worker);
         }
     }
-    return run->workers != NULL && json_array_size(run->results) == run->worker_count;
+    return run->workers != NULL && !run->memory.has_failed;
 }
 
 /* ---- running ---- */
@@ -100,7 +103,7 @@ static void begin_exams(struct run *run)
 {
     while (run->exam_count < GV_DOCTOR_EXAMS_MAX && run->begun_count < run->worker_count) {
         struct gv_exam *exam = gv_exam_new(&run->shared, run->workers[run->begun_count],
-                                           json_array_get(run->results, run->begun_count));
+                                           &run->report.engines.items[run->begun_count]);
         if (exam == NULL) {
             return; /* the next tick tries again */
         }
@@ -120,7 +123,7 @@ static void on_tick(void *owner)
     {
         struct gv_exam *exam = GV_CONTAINER(at, struct gv_exam, link);
         if (is_over) {
-            gv_exam_end(exam, GV_FINDING_UNTRIED, "the timeout expired before its last check");
+            gv_exam_end(exam, GV_FINDING_UNTRIED, GV_DETAIL_LATE_CHECK);
         } else {
             gv_exam_tick(exam);
         }
@@ -138,18 +141,12 @@ static void on_tick(void *owner)
 
 static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
 {
-    const struct run *run = fan_out->plan.state;
+    struct run *run = fan_out->plan.state;
     for (uint32_t i = run->begun_count; i < run->worker_count; i++) {
-        const char *url = gv_json_text(json_array_get(run->results, i), "url");
-        struct gv_report_observation seen = gv_observation(
-            &response->memory, GV_FINDING_UNTRIED, url, "the timeout expired before its turn");
-        json_array_append_new(run->shared.findings,
-                              GV_REPORT_ENCODE(&response->memory, observation, &seen));
+        gv_observe(&run->memory, &run->report.findings, GV_FINDING_UNTRIED,
+                   run->report.engines.items[i].url, GV_DETAIL_LATE_TURN);
     }
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:i, s:O, s:O}", "node", run->shared.node->node_name,
-                               "selected", (int)run->selected_count, "engines", run->results,
-                               "findings", run->shared.findings));
+    gv_response_json(response, 200, GV_REPORT_ENCODE(&run->memory, doctor_run, &run->report));
 }
 
 /* ---- beginning and end ---- */
@@ -163,8 +160,10 @@ static bool init_run(struct run *run, const struct gv_admin_parts *parts, struct
                                           .view = gv_registry_acquire(node->registry),
                                           .loop = loop,
                                           .steps = steps,
-                                          .findings = json_array()};
-    run->results = json_array();
+                                          .memory = &run->memory,
+                                          .findings = &run->report.findings};
+    gv_report_memory_init(&run->memory);
+    run->report.responder.node = node->node_name;
     run->ends_at_ms = gv_loop_now_ms(loop) + time_ms;
     gv_list_init(&run->exams);
     if (!choose_engines(run, name)) {
@@ -199,8 +198,7 @@ static void deinit_run(void *state)
         gv_endpoints_close(run->shared.engines, on_endpoints_closed, NULL);
     }
     gv_mem_free(GV_MEM_GENERAL, run->workers);
-    json_decref(run->results);
-    json_decref(run->shared.findings);
+    gv_report_memory_deinit(&run->memory);
 }
 
 static struct gv_fan_out *start(const struct gv_admin_parts *parts, struct gv_slice name,

@@ -52,11 +52,10 @@ static void report_sharing(struct gv_exam *exam, enum outcome outcome, uint64_t 
                            uint64_t prompt)
 {
     const struct gv_exam_store *store = &exam->store;
-    gv_exam_record(exam, "store", outcome == LOADED);
-    json_object_set_new(exam->result, "store",
-                        json_pack("{s:s, s:I, s:I}", "source", store->source->url, "loaded_tokens",
-                                  (json_int_t)loaded, "computed_tokens",
-                                  (json_int_t)(prompt - loaded)));
+    GV_EXAM_RECORD(exam, store, outcome == LOADED);
+    const struct gv_report_store_check check = {
+        .source = store->source->url, .loaded_tokens = loaded, .computed_tokens = prompt - loaded};
+    exam->result->store = GV_REPORT_COPY(exam->shared->memory, &check);
     /* Without the label, the connector may well be meant for one engine alone. */
     if (outcome == RECOMPUTED && store->is_named) {
         char detail[GV_EXAM_DETAIL_BYTES];
@@ -79,12 +78,10 @@ static void end_round(struct gv_exam *exam, enum outcome outcome, uint64_t hits)
     }
     if (outcome == UNCLEAR) {
         if (store->is_named || is_salted) {
-            gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL,
-                           "without cached tokens in its responses, a load from the KV store shows "
-                           "only in the counters of an idle engine");
+            gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, GV_DETAIL_STORE_LOAD_UNSEEN);
         }
     } else if (is_salted) {
-        gv_exam_record(exam, "store_isolation", outcome == RECOMPUTED);
+        GV_EXAM_RECORD(exam, store_isolation, outcome == RECOMPUTED);
         if (outcome == LOADED) {
             gv_exam_report(exam, GV_FINDING_UNSALTED_STORE, NULL, "");
         }
@@ -219,10 +216,7 @@ static void begin(struct gv_exam *exam)
         gv_exam_next(exam);
     } else if (writes_of_source(exam) == GV_WRITES_AT_EVICTION) {
         char detail[GV_EXAM_DETAIL_BYTES];
-        (void)snprintf(detail, sizeof detail,
-                       "its KV store was to be tested with %s, which stores a prompt only when it "
-                       "evicts it (--hicache-write-policy write_back)",
-                       exam->store.source->url);
+        (void)snprintf(detail, sizeof detail, GV_DETAIL_STORE_WRITES_BACK, exam->store.source->url);
         gv_exam_report(exam, GV_FINDING_UNCERTAIN, NULL, detail);
         gv_exam_next(exam);
     } else {

@@ -24,8 +24,8 @@ static void next_api(struct gv_exam *exam)
 
 static void conclude(struct gv_exam *exam, bool works)
 {
-    json_object_set_new(json_object_get(exam->result, "continues"),
-                        gv_api_get(exam->stream.api)->name, json_boolean(works));
+    const struct gv_report_api_check check = {gv_api_get(exam->stream.api)->name, works};
+    GV_REPORT_APPEND(exam->shared->memory, &exam->result->continues, &check);
     next_api(exam);
 }
 
@@ -44,9 +44,9 @@ static void describe_mismatch(const struct gv_exam *exam, const char *step,
         return;
     }
     (void)snprintf(text, GV_EXAM_DETAIL_BYTES, "%s %s", exam->own.path,
-                   is_proof                    ? "resumed reasoning as text, or text as reasoning"
-                   : strcmp(step, "send") == 0 ? "sent a stream that does not fit the first part"
-                                               : "returned no tokens or text to resume from");
+                   is_proof                    ? GV_DETAIL_RESUMED_AS_OTHER
+                   : strcmp(step, "send") == 0 ? GV_DETAIL_RESUMED_UNFIT
+                                               : GV_DETAIL_NOTHING_TO_RESUME);
 }
 
 static void fail(struct gv_exam *exam, const char *step,
@@ -77,7 +77,7 @@ static bool has_error_event(struct gv_exam *exam, const struct gv_http_call_resp
     while (response->status == 200 && !exam->is_done && gv_sse_next(&rest, &bytes)) {
         if (gv_stream_event_read(gv_api_get(exam->stream.api)->stream, bytes, &event) &&
             (event.kind == GV_EVENT_ERROR || event.is_aborted)) {
-            gv_exam_end(exam, GV_FINDING_UNTRIED, "it refused or aborted a stream");
+            gv_exam_end(exam, GV_FINDING_UNTRIED, GV_DETAIL_STREAM_ABORTED);
         }
     }
     return exam->is_done;

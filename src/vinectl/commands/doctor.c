@@ -1,9 +1,9 @@
 /*
  * doctor.c - vinectl doctor: compares the nodes, and has one of them try the engines.
  *
- * src/admin/doctor/ has the checks that nodes make.
+ * src/admin/doctor/ has the checks that nodes make, and grapevine/diagnosis/checkup.h sums them up.
  */
-#include "grapevine/diagnosis/links.h"
+#include "grapevine/diagnosis/checkup.h"
 #include "vinectl/commands/differences.h"
 #include "vinectl/commands/doctor_report.h"
 #include "vinectl/visible.h"
@@ -15,52 +15,20 @@
 #define DOCTOR_PATH     "/grapevine/v1/doctor"
 #define NODE_TIMEOUT_MS 10000u /* for a node's answer, beyond the time for the engines */
 
-static void add(struct doctor_report *report, enum gv_finding_id id, const char *subject,
-                const char *detail)
-{
-    struct gv_report_observation seen = gv_observation(scratch, id, subject, detail);
-    doctor_report_add(report,
-                      gv_report_keep(scratch, GV_REPORT_ENCODE(scratch, observation, &seen)), NULL);
-}
-
-static void add_all(struct doctor_report *report, const json_t *answer, const char *node)
-{
-    const json_t *findings = json_object_get(answer, "findings");
-    for (size_t i = 0; i < json_array_size(findings); i++) {
-        doctor_report_add(report, json_array_get(findings, i), node);
-    }
-}
-
 /* ---- the nodes ---- */
-
-static void compare_nodes(struct doctor_report *report, const struct context *context,
-                          struct answers *answers)
-{
-    struct gv_report_surveyed_node_list nodes = differences_survey(context, answers, true);
-    struct gv_findings findings = {.memory = scratch};
-    (void)gv_judge_nodes(&findings, &nodes);
-    GV_EACH (node, nodes) {
-        if (gv_links_is_alone(node)) {
-            add(report, GV_FINDING_ALONE, node->node.name, "no seed has taken it in");
-        }
-    }
-    GV_EACH (seen, findings.observations) {
-        doctor_report_add(
-            report, gv_report_keep(scratch, GV_REPORT_ENCODE(scratch, observation, seen)), NULL);
-    }
-}
 
 /* Returns a node that can try the engines, if possible that of the endpoint. NULL: there is none.
  */
-static const struct answer *check_nodes(struct doctor_report *report, const struct context *context,
-                                        struct answers *answers)
+static const struct answer *check_nodes(struct gv_report_checkup *checkup,
+                                        const struct context *context, struct answers *answers)
 {
     const struct answer *chosen = NULL;
     ask_each(context, (struct question){.path = DOCTOR_PATH}, answers);
     for (size_t i = 0; i < answers->count; i++) {
         const struct answer *answer = &answers->items[i];
         if (answer->json != NULL) {
-            add_all(report, answer->json, answer->node);
+            struct gv_report_node_check check = DECODE(node_check, answer->json);
+            gv_checkup_add(scratch, checkup, &check.findings, answer->node);
             chosen = chosen == NULL || answer->is_own ? answer : chosen;
         }
     }
@@ -75,8 +43,8 @@ static void on_wait(uint64_t waited_ms)
                 (double)waited_ms / 1000);
 }
 
-static void try_engines(struct doctor_report *report, const struct context *context,
-                        const struct answers *answers, struct answer node)
+static struct gv_report_doctor_run try_engines(const struct context *context,
+                                               const struct answers *answers, struct answer node)
 {
     struct context patient = *context;
     patient.timeout_ms += NODE_TIMEOUT_MS;
@@ -99,11 +67,11 @@ static void try_engines(struct doctor_report *report, const struct context *cont
         &one);
     free(body);
     json_decref(json);
-    report->run = node.json;
-    add_all(report, node.json, NULL);
+    struct gv_report_doctor_run run = DECODE(doctor_run, gv_report_keep(scratch, node.json));
     if (node.json == NULL) {
-        add(report, GV_FINDING_FAILED_RUN, node.node, node.error);
+        gv_observe(scratch, &run.findings, GV_FINDING_FAILED_RUN, node.node, node.error);
     }
+    return run;
 }
 
 static bool has_good_arguments(const struct context *context)
@@ -120,29 +88,31 @@ static bool has_good_arguments(const struct context *context)
 enum outcome doctor_command(const struct context *context)
 {
     struct answers answers;
-    struct doctor_report report;
     enum outcome outcome = OUTCOME_USAGE;
     struct context brief = *context;
     brief.timeout_ms = NODE_TIMEOUT_MS;
     if (!has_good_arguments(context) || !ask_names(&brief, &answers, &outcome)) {
         return outcome;
     }
-    doctor_report_init(&report);
-    compare_nodes(&report, &brief, &answers);
-    const struct answer *node = check_nodes(&report, &brief, &answers);
+    struct gv_report_checkup checkup = {};
+    struct gv_report_doctor_run run = {};
+    struct gv_report_surveyed_node_list nodes = differences_survey(&brief, &answers, true);
+    gv_checkup_add_nodes(scratch, &checkup, &nodes);
+    const struct answer *node = check_nodes(&checkup, &brief, &answers);
     if (node != NULL) {
-        try_engines(&report, context, &answers, *node);
+        run = try_engines(context, &answers, *node);
     } else {
-        add(&report, GV_FINDING_NO_RUN, "the cluster", "");
+        gv_observe(scratch, &run.findings, GV_FINDING_NO_RUN, "the cluster", "");
     }
-    if (context->arg_count > 0 && report.run != NULL && number_of(report.run, "selected") == 0) {
+    gv_checkup_add(scratch, &checkup, &run.findings, nullptr);
+    gv_checkup_conclude(scratch, &checkup);
+    if (context->arg_count > 0 && run.source_json != nullptr && run.selected == 0) {
         print_error("no worker has the URL or model '%s'; `vinectl workers` lists them",
                     context->args[0]);
         outcome = OUTCOME_USAGE;
     } else {
-        outcome = doctor_report_print(&report, context, &answers);
+        outcome = doctor_report_print(context, &answers, &checkup, &run);
     }
-    doctor_report_deinit(&report);
     answers_deinit(&answers);
     return outcome;
 }
