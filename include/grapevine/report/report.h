@@ -107,6 +107,11 @@ void *gv_report_merge(struct gv_report_memory *memory, const struct gv_report_re
         memory, gv_report_##record##_record(), (const struct gv_report_##record##_list *){list},   \
         &(struct gv_report_##record){}))
 
+/** The same for one struct: the items of its lists that have the same key become one. */
+#define GV_REPORT_JOIN(memory, record, item)                                                       \
+    GV_REPORT_MERGE(memory, record,                                                                \
+                    (&(struct gv_report_##record##_list){.items = (item), .count = 1}))
+
 /** The name of a field, for maps whose keys are such names. The compiler checks it. */
 #define GV_REPORT_NAME(record, field)                                                              \
     _Generic(&((struct gv_report_##record *)nullptr)->field, default: #field)

@@ -166,7 +166,9 @@ static void check_row(const struct gv_report_record *record, const struct gv_rep
     } else if (field->type == GV_REPORT_FLAT) {
         for (size_t i = 0; i < field->record()->field_count; i++) {
             const struct gv_report_field *inner = &field->record()->fields[i];
-            CU_ASSERT(inner->type == GV_REPORT_FLAT || count_names(record, inner->name) == 1);
+            if (inner->type != GV_REPORT_FLAT) {
+                CU_ASSERT_EQUAL(count_names(record, inner->name), 1);
+            }
         }
     }
 }
@@ -270,8 +272,7 @@ static void a_key_in_a_flat_field_joins_items(void)
         GV_REPORT_DECODE(&memory, merged_sessions,
                          parse("{\"sessions\":[{\"id\":\"b\",\"requests\":1},{\"id\":\"a\"},{"
                                "\"id\":\"b\",\"requests\":2}]}"));
-    const struct gv_report_merged_sessions_list one = {.items = &all, .count = 1};
-    all = GV_REPORT_MERGE(&memory, merged_sessions, &one);
+    all = GV_REPORT_JOIN(&memory, merged_sessions, &all);
     CU_ASSERT_EQUAL_FATAL(all.sessions.count, 2);
     CU_ASSERT_EQUAL(all.sessions.items[0].session.requests, 3);
     gv_report_memory_deinit(&memory);
