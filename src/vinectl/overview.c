@@ -189,19 +189,18 @@ struct subject {
 /* The subjects that are not ready for the same reason. */
 struct fault {
     struct subject first;
-    json_t *names;
+    struct gv_report_line_list names;
     uint64_t oldest_ms;
 };
 
 struct faults {
-    struct gv_report_memory *memory;
     struct fault *items;
     size_t count;
     json_t *places; /* of the items, by kind */
 };
 
 /* State and reason, without the addresses by which like reasons differ. */
-static const char *kind_of(struct gv_report_memory *memory, struct subject subject)
+static const char *kind_of(struct subject subject)
 {
     char reason[REASON_BYTES];
     size_t used = 0;
@@ -215,13 +214,12 @@ static const char *kind_of(struct gv_report_memory *memory, struct subject subje
         word += len;
     }
     reason[used] = '\0';
-    return gv_report_print(memory, "%s %s", subject.state, reason);
+    return gv_report_print(scratch, "%s %s", subject.state, reason);
 }
 
-static struct faults new_faults(struct gv_report_memory *memory, size_t room)
+static struct faults new_faults(size_t room)
 {
-    return (struct faults){
-        .memory = memory, .items = new_array(room, sizeof(struct fault)), .places = json_object()};
+    return (struct faults){.items = new_array(room, sizeof(struct fault)), .places = json_object()};
 }
 
 static void add_fault(struct faults *faults, struct subject subject)
@@ -229,15 +227,15 @@ static void add_fault(struct faults *faults, struct subject subject)
     if (strcmp(subject.state, "ready") == 0) {
         return;
     }
-    const char *kind = kind_of(faults->memory, subject);
+    const char *kind = kind_of(subject);
     const json_t *place = json_object_get(faults->places, kind);
     size_t at = place != nullptr ? (size_t)json_integer_value(place) : faults->count++;
     struct fault *fault = &faults->items[at];
     if (place == nullptr) {
-        *fault = (struct fault){.first = subject, .names = json_array()};
+        *fault = (struct fault){.first = subject};
         json_object_set_new(faults->places, kind, json_integer((json_int_t)at));
     }
-    json_array_append_new(fault->names, json_string(address_of(subject.name)));
+    gv_report_add_line(scratch, &fault->names, address_of(subject.name));
     fault->oldest_ms = subject.since_ms > fault->oldest_ms ? subject.since_ms : fault->oldest_ms;
 }
 
@@ -245,7 +243,7 @@ static void print_fault(const struct fault *fault, const char *noun)
 {
     const char *state = fault->first.state;
     const char *reason = fault->first.reason;
-    size_t count = json_array_size(fault->names);
+    size_t count = fault->names.count;
     char age[AGE_TEXT_BYTES] = "";
     if (fault->oldest_ms > 0) {
         age_text(fault->oldest_ms / 1000, age);
@@ -255,7 +253,7 @@ static void print_fault(const struct fault *fault, const char *noun)
                fault->oldest_ms == 0 ? ""
                : count == 1          ? " for "
                                      : " for up to ",
-               age, gv_json_join(fault->names, EXAMPLES).text, reason[0] != '\0' ? ": " : "",
+               age, gv_report_join(scratch, &fault->names, EXAMPLES), reason[0] != '\0' ? ": " : "",
                reason);
 }
 
@@ -266,18 +264,14 @@ static void print_faults(const struct context *context, struct faults faults, co
     for (; line_count < faults.count && (context->wide || line_count < FAULT_LINES); line_count++) {
         struct fault *largest = faults.items;
         GV_EACH (fault, faults) {
-            largest =
-                json_array_size(fault->names) > json_array_size(largest->names) ? fault : largest;
+            largest = fault->names.count > largest->names.count ? fault : largest;
         }
         print_fault(largest, noun);
-        json_array_clear(largest->names);
+        largest->names.count = 0;
     }
     if (faults.count > line_count) {
         print_line(stdout, "%ss have %zu more kinds of fault; -o wide lists all", noun,
                    faults.count - line_count);
-    }
-    GV_EACH (fault, faults) {
-        json_decref(fault->names);
     }
     json_decref(faults.places);
     free(faults.items);
@@ -286,7 +280,7 @@ static void print_faults(const struct context *context, struct faults faults, co
 void overview_print_faults(const struct context *context, struct overview *overview)
 {
     const struct gv_report_overview *report = &overview->report;
-    struct faults faults = new_faults(&overview->memory, report->nodes.count);
+    struct faults faults = new_faults(report->nodes.count);
     GV_EACH (node, report->nodes) {
         add_fault(&faults, (struct subject){node->name, node->url, node->state,
                                             gv_or_empty(node->reason), node->since_ms.value});
@@ -296,7 +290,7 @@ void overview_print_faults(const struct context *context, struct overview *overv
     GV_EACH (group, report->groups) {
         worker_count += group->workers.count;
     }
-    faults = new_faults(&overview->memory, worker_count);
+    faults = new_faults(worker_count);
     GV_EACH (group, report->groups) {
         GV_EACH (worker, group->workers) {
             add_fault(&faults, (struct subject){worker->url, worker->url, worker->state,

@@ -45,14 +45,13 @@ static bool find_column(const struct table *table, const char *flag, struct gv_s
             return true;
         }
     }
-    json_t *titles = json_array();
+    struct gv_report_line_list titles = {};
     for (size_t i = 0; i < table->columns; i++) {
-        json_array_append_new(titles, json_string(table->titles[i]));
+        gv_report_add_line(scratch, &titles, table->titles[i]);
     }
     print_error("%s: there is no column '%.*s'; there are %s, and maybe more with -o wide", flag,
                 (int)name.len, (const char *)name.data,
-                gv_json_join(titles, TABLE_COLUMNS_MAX).text);
-    json_decref(titles);
+                gv_report_join(scratch, &titles, TABLE_COLUMNS_MAX));
     return false;
 }
 

@@ -156,7 +156,7 @@ static void print_legend(const struct gv_report_prefill_model_list *models)
 static enum outcome print_prefill(const struct context *context, const struct window *window,
                                   struct overview *overview)
 {
-    json_t *json = json_object_get(overview->json, GV_REPORT_NAME(overview, prefill));
+    json_t *json = MEMBER(overview->json, overview, prefill);
     const struct gv_report_prefill *prefill = &overview->report.prefill;
     const struct gv_report_prefill_model_list *models = &prefill->models;
     size_t count = prefill->senders.count;
@@ -167,8 +167,7 @@ static enum outcome print_prefill(const struct context *context, const struct wi
         selection.limit = SENDER_ROWS;
     }
     list_senders(&table, &prefill->senders);
-    bool is_valid = selection_apply(&selection, &table,
-                                    json_object_get(json, GV_REPORT_NAME(prefill, senders)));
+    bool is_valid = selection_apply(&selection, &table, MEMBER(json, prefill, senders));
     struct gv_report_prefill_sender_list selected =
         GV_REPORT_DECODE(&overview->memory, prefill, json).senders;
     table_drop_if_empty(&table, "LOADED");
@@ -234,8 +233,8 @@ static size_t count_live_nodes(const struct gv_report_overview *overview)
     return count;
 }
 
-/* A pattern for the names that contain `text`. A new reference, or NULL. */
-static json_t *pattern_containing(const char *text)
+/* A pattern for the names that contain `text`. */
+static const char *pattern_containing(const char *text)
 {
     char *escaped = new_array(2 * strlen(text) + 1, 1);
     for (char *to = escaped; *text != '\0'; text++) {
@@ -244,14 +243,14 @@ static json_t *pattern_containing(const char *text)
         }
         *to++ = *text;
     }
-    json_t *pattern = json_sprintf("*%s*", escaped);
+    const char *pattern = gv_report_print(scratch, "*%s*", escaped);
     free(escaped);
     return pattern;
 }
 
 /* The pattern of the filter that is likely to name the fewest senders. Nodes keep these when they
- * cut their lists. A new reference; NULL: no filter looks for a name. */
-static json_t *sought_sender(const struct selection *selection)
+ * cut their lists. "": no filter looks for a name. */
+static const char *sought_sender(const struct selection *selection)
 {
     static const char *const starts[] = {"SENDER=", "KEY=", NULL, "CLIENT=", "MODEL="};
     for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
@@ -261,11 +260,11 @@ static json_t *sought_sender(const struct selection *selection)
                 return pattern_containing(filter);
             }
             if (starts[i] != NULL && strncasecmp(filter, starts[i], strlen(starts[i])) == 0) {
-                return json_string(filter + strlen(starts[i]));
+                return filter + strlen(starts[i]);
             }
         }
     }
-    return NULL;
+    return "";
 }
 
 enum outcome cache_command(const struct context *context)
@@ -276,14 +275,12 @@ enum outcome cache_command(const struct context *context)
         return OUTCOME_USAGE;
     }
     enum outcome outcome = OUTCOME_OK;
-    json_t *sought = sought_sender(&context->selection);
+    const char *sought = sought_sender(&context->selection);
     char *path =
-        request_path_with(window->path, "prefill_sender",
-                          json_string_length(sought) > 0 ? json_string_value(sought) : NULL);
+        request_path_with(window->path, "prefill_sender", sought[0] != '\0' ? sought : NULL);
     struct overview overview;
     overview_init(&overview, ask_one(context, path, gv_slice_of(NULL, 0), &outcome));
     free(path);
-    json_decref(sought);
     size_t counted = overview.report.prefill.node_count;
     size_t live = count_live_nodes(&overview.report);
     if (counted > 0) {

@@ -9,7 +9,7 @@
 static enum outcome print_events(const struct context *context, const struct overview *overview)
 {
     const char *node = overview->report.node;
-    json_t *events = json_object_get(overview->json, GV_REPORT_NAME(overview, events));
+    json_t *events = MEMBER(overview->json, overview, events);
     size_t count = overview->report.events.count;
     struct table table;
     overview_list_events(&table, &overview->report.events, count);

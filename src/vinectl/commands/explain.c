@@ -4,11 +4,12 @@
  */
 #include "grapevine/base/buf.h"
 #include "vinectl/ask.h"
+#include "vinectl/columns.h"
 #include "vinectl/selection.h"
-#include "vinectl/table.h"
 #include "vinectl/visible.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,88 +44,57 @@ static bool read_request(const char *path, struct gv_buf *request)
 
 /* ---- a node's candidates ---- */
 
-static const json_t *leg_at(const json_t *json, size_t at)
+/* A node that has fewer legs than another differs from it in the missing ones. */
+static const struct gv_report_leg *leg_at(const struct gv_report_explanation *node, size_t at)
 {
-    return json_array_get(json_object_get(json, "legs"), at);
-}
-
-/* Of a leg or a candidate; NULL: it has none. */
-static const json_t *rank_of(const json_t *json)
-{
-    return json_object_get(json, "dp_rank");
+    static const struct gv_report_leg none = {.worker = "", .rule = ""};
+    return at < node->legs.count ? &node->legs.items[at] : &none;
 }
 
 /* Do two legs or candidates have the same worker, and the same rank of it or none? */
-static bool is_same_target(const json_t *a, const json_t *b)
-{
-    return strcmp(text_of(a, "worker"), text_of(b, "worker")) == 0 &&
-           (rank_of(a) == rank_of(b) || json_equal(rank_of(a), rank_of(b)));
-}
+#define IS_SAME_TARGET(a, b)                                                                       \
+    (strcmp((a)->worker, (b)->worker) == 0 && (a)->dp_rank.is_known == (b)->dp_rank.is_known &&    \
+     (a)->dp_rank.value == (b)->dp_rank.value)
 
-static const json_t *find_same_candidate(const json_t *leg, const json_t *candidate)
+/* Does a node see another prefix or load of a candidate than the first node in its leg? */
+static bool differs(const struct gv_report_candidate *candidate, const struct gv_report_leg *first)
 {
-    const json_t *candidates = json_object_get(leg, "candidates");
-    for (size_t i = 0; i < json_array_size(candidates); i++) {
-        if (is_same_target(json_array_get(candidates, i), candidate)) {
-            return json_array_get(candidates, i);
+    GV_EACH (same, first->candidates) {
+        if (IS_SAME_TARGET(same, candidate)) {
+            return same->depth != candidate->depth || same->load != candidate->load;
         }
     }
-    return NULL;
-}
-
-/* Does a node see another prefix or load of a candidate than the first node? */
-static bool differs(const json_t *candidate, const json_t *first)
-{
-    return first == NULL || number_of(candidate, "depth") != number_of(first, "depth") ||
-           number_of(candidate, "load") != number_of(first, "load");
+    return true;
 }
 
 /* The costs that are not zero, as "prefill=0.8 decode=5120.0". */
-static void add_costs(struct table *table, const json_t *candidate)
+static void add_costs(struct table *table, const struct gv_report_candidate *candidate)
 {
     char text[512] = "";
-    const char *name;
-    json_t *cost;
-    json_object_foreach(json_object_get(candidate, "costs"), name, cost)
-    {
+    GV_EACH (cost, candidate->costs) {
         size_t len = strlen(text);
-        if (json_number_value(cost) != 0) {
-            snprintf(text + len, sizeof text - len, "%s%s=%.1f", len > 0 ? " " : "", name,
-                     json_number_value(cost));
+        if (cost->number != 0) {
+            snprintf(text + len, sizeof text - len, "%s%s=%.1f", len > 0 ? " " : "", cost->name,
+                     cost->number);
         }
     }
     table_text(table, text);
 }
 
-/* For a rank, and for the counts of tokens that only a worker with a shared store has. */
-static void add_optional(struct table *table, const json_t *count)
+static void add_candidate(struct table *table, const char *node, const struct gv_report_leg *leg,
+                          const struct gv_report_candidate *candidate, const char *mark)
 {
-    if (count != NULL) {
-        table_number(table, (uint64_t)json_integer_value(count));
-    } else {
-        table_text(table, "");
-    }
-}
-
-static void add_candidate(struct table *table, const char *node, const json_t *leg,
-                          const json_t *candidate, const char *mark)
-{
-    bool chosen = is_same_target(candidate, leg);
-    char depth[40];
-    char score[40];
-    snprintf(depth, sizeof depth, "%llu/%llu", (unsigned long long)number_of(candidate, "depth"),
-             (unsigned long long)number_of(leg, "blocks"));
-    snprintf(score, sizeof score, "%.1f", json_number_value(json_object_get(candidate, "score")));
     table_text(table, node);
-    table_text(table, text_of(leg, "key"));
-    table_text(table, text_of(candidate, "worker"));
-    add_optional(table, rank_of(candidate));
-    table_text(table, depth);
-    add_optional(table, json_object_get(candidate, "loaded_tokens"));
-    add_optional(table, json_object_get(candidate, "computed_tokens"));
-    table_number(table, number_of(candidate, "load"));
-    table_text(table, score);
-    table_text(table, chosen ? text_of(leg, "rule") : "");
+    table_text(table, leg->key);
+    table_text(table, candidate->worker);
+    CELL_ADD(table, candidate, candidate, dp_rank);
+    table_text(table,
+               gv_report_print(scratch, "%" PRIu64 "/%" PRIu64, candidate->depth, leg->blocks));
+    CELL_ADD(table, candidate, candidate, loaded_tokens);
+    CELL_ADD(table, candidate, candidate, computed_tokens);
+    table_number(table, candidate->load);
+    table_text(table, gv_report_print(scratch, "%.1f", candidate->score));
+    table_text(table, IS_SAME_TARGET(candidate, leg) ? leg->rule : "");
     table_text(table, mark);
     add_costs(table, candidate);
 }
@@ -139,8 +109,9 @@ static size_t shown_count(const struct context *context)
 
 /* The candidates of each leg as the first node sees them, and where other nodes differ (with -o
  * wide all of them). Of a long list the best are shown. false: a message was printed. */
-static bool print_candidates(const struct context *context, const struct answers *answers,
-                             const json_t *first)
+static bool print_candidates(const struct context *context,
+                             const struct gv_report_explanation_list *nodes,
+                             const struct gv_report_explanation *first)
 {
     static const char *const names[] = {"NODE",    "KEY",       "CANDIDATE", "#RANK",  "#DEPTH",
                                         "#LOADED", "#COMPUTED", "#LOAD",     "#SCORE", "CHOSEN",
@@ -149,19 +120,13 @@ static bool print_candidates(const struct context *context, const struct answers
     table_init(&table, names);
     static const char *const optional[] = {"KEY", NULL};
     table.optional = optional;
-    for (size_t l = 0; leg_at(first, l) != NULL; l++) {
-        for (size_t i = 0; i < answers->count; i++) {
-            const json_t *json = answers->items[i].json;
-            const json_t *leg = leg_at(json, l);
-            size_t at;
-            const json_t *candidate;
-            json_array_foreach(json_object_get(leg, "candidates"), at, candidate)
-            {
-                const json_t *same = find_same_candidate(leg_at(first, l), candidate);
-                bool is_different = json != first && differs(candidate, same);
-                if (json == first || is_different || context->wide) {
-                    add_candidate(&table, answers->items[i].node, leg, candidate,
-                                  is_different ? "*" : "");
+    for (size_t l = 0; l < first->legs.count; l++) {
+        GV_EACH (node, *nodes) {
+            const struct gv_report_leg *leg = leg_at(node, l);
+            GV_EACH (candidate, leg->candidates) {
+                bool is_different = node != first && differs(candidate, leg_at(first, l));
+                if (node == first || is_different || context->wide) {
+                    add_candidate(&table, node->node, leg, candidate, is_different ? "*" : "");
                 }
             }
         }
@@ -185,18 +150,15 @@ static bool print_candidates(const struct context *context, const struct answers
 }
 
 /* The workers that are no candidates at the first node. */
-static void print_passed_over(const struct context *context, const json_t *first)
+static void print_passed_over(const struct context *context,
+                              const struct gv_report_explanation *first)
 {
     size_t most = shown_count(context);
     size_t count = 0;
-    for (size_t l = 0; leg_at(first, l) != NULL; l++) {
-        size_t at;
-        const json_t *passed;
-        json_array_foreach(json_object_get(leg_at(first, l), "passed_over"), at, passed)
-        {
+    GV_EACH (leg, first->legs) {
+        GV_EACH (passed, leg->passed_over) {
             if (count++ < most) {
-                print_line(stdout, "passed over %s: %s", text_of(passed, "worker"),
-                           text_of(passed, "why"));
+                print_line(stdout, "passed over %s: %s", passed->worker, passed->why);
             }
         }
     }
@@ -207,9 +169,10 @@ static void print_passed_over(const struct context *context, const json_t *first
 
 /* ---- the nodes side by side ---- */
 
-/* One row per node and leg. Returns how many nodes choose another worker than the first. */
-static size_t print_nodes(const struct context *context, const struct answers *answers,
-                          const json_t *first)
+/* One row per node and leg. */
+static void print_nodes(const struct context *context,
+                        const struct gv_report_explanation_list *nodes,
+                        const struct gv_report_explanation *first)
 {
     static const char *const names[] = {"NODE", "KEY",    "WORKER", "#RANK",   "#DEPTH", "#LOAD",
                                         "RULE", "POLICY", ">WHY",   "DIFFERS", NULL};
@@ -217,127 +180,118 @@ static size_t print_nodes(const struct context *context, const struct answers *a
     table_init(&table, names);
     static const char *const optional[] = {"POLICY", "KEY", NULL};
     table.optional = optional;
-    size_t different = 0;
-    for (size_t i = 0; i < answers->count; i++) {
-        const json_t *json = answers->items[i].json;
-        if (json == NULL) {
-            continue;
-        }
-        different += strcmp(text_of(json, "worker"), text_of(first, "worker")) != 0;
-        const json_t *leg;
-        for (size_t l = 0; (leg = leg_at(json, l)) != NULL; l++) {
-            const json_t *same = leg_at(first, l);
-            bool is_different = !is_same_target(leg, same) ||
-                                strcmp(text_of(leg, "rule"), text_of(same, "rule")) != 0;
-            table_text(&table, answers->items[i].node);
-            table_text(&table, text_of(leg, "key"));
-            table_text(&table, text_of(leg, "worker"));
-            add_optional(&table, rank_of(leg));
-            table_number(&table, number_of(leg, "depth"));
-            table_number(&table, number_of(leg, "load"));
-            table_text(&table, text_of(leg, "rule"));
-            table_text(&table, text_of(leg, "policy"));
-            table_text(&table, text_of(leg, "why"));
+    GV_EACH (node, *nodes) {
+        GV_EACH (leg, node->legs) {
+            const struct gv_report_leg *same = leg_at(first, (size_t)(leg - node->legs.items));
+            bool is_different = !IS_SAME_TARGET(leg, same) || strcmp(leg->rule, same->rule) != 0;
+            table_text(&table, node->node);
+            table_text(&table, leg->key);
+            table_text(&table, leg->worker);
+            CELL_ADD(&table, leg, leg, dp_rank);
+            table_number(&table, leg->depth);
+            table_number(&table, leg->load);
+            table_text(&table, leg->rule);
+            table_text(&table, leg->policy);
+            table_text(&table, leg->why);
             table_text(&table, is_different ? "*" : "");
         }
     }
-    if (!context->json) {
-        table_drop_if_empty(&table, "RANK");
-        table_print(&table, context->headers);
-    }
+    table_drop_if_empty(&table, "RANK");
+    table_print(&table, context->headers);
     table_deinit(&table);
-    return different;
 }
 
 /* The nodes at which the request would wait. Its worker is chosen only after that. */
-static void print_waits(const struct answers *answers)
+static void print_waits(const struct gv_report_explanation_list *nodes)
 {
-    for (size_t i = 0; i < answers->count; i++) {
-        const json_t *queue = json_object_get(answers->items[i].json, "queue");
+    GV_EACH (node, *nodes) {
+        const struct gv_report_expected_wait *queue = &node->queue;
         char expected[48] = ""; /* 0 means that the wait is not known */
-        if (number_of(queue, "expected_wait_ms") > 0) {
+        if (queue->expected_wait_ms > 0) {
             (void)snprintf(expected, sizeof expected, ", expected queue time %.1f s",
-                           (double)number_of(queue, "expected_wait_ms") / 1000);
+                           (double)queue->expected_wait_ms / 1000);
         }
         char target[48] = "";
-        if (number_of(queue, "ttft_target_ms") > 0) {
+        if (queue->ttft_target_ms > 0) {
             (void)snprintf(target, sizeof target, ", TTFT target %.7g s",
-                           (double)number_of(queue, "ttft_target_ms") / 1000);
+                           (double)queue->ttft_target_ms / 1000);
         }
-        if (flag_of(queue, "waits")) {
+        if (queue->waits) {
             print_line(stdout,
-                       "at %s it would be queued for %s: %s. Class %s, %llu ahead, longest queue "
-                       "time %.1f s%s%s",
-                       answers->items[i].node, text_of(queue, "reason"), text_of(queue, "why"),
-                       text_of(queue, "class"), (unsigned long long)number_of(queue, "ahead"),
-                       (double)number_of(queue, "longest_wait_ms") / 1000, expected, target);
+                       "at %s it would be queued for %s: %s. Class %s, %" PRIu64
+                       " ahead, longest queue time %.1f s%s%s",
+                       node->node, queue->reason, queue->why, queue->class, queue->ahead,
+                       (double)queue->longest_wait_ms / 1000, expected, target);
         }
     }
 }
 
-static void print_resolution(const json_t *answer)
+static void print_resolution(const struct gv_report_explanation *node)
 {
-    const json_t *resolution = json_object_get(answer, "resolution");
-    bool is_fallback = json_is_true(json_object_get(resolution, "fallback"));
+    const struct gv_report_resolution *resolution = node->resolution;
     if (resolution != NULL) {
-        print_line(stdout, "%s resolves to %s%s%s", text_of(resolution, "name"),
-                   text_of(answer, "model"), is_fallback ? ", as a fallback for " : "",
-                   is_fallback ? text_of(resolution, "preferred") : "");
-    }
-    if (json_string_length(json_object_get(resolution, "why")) > 0) {
-        print_line(stdout, "because %s", text_of(resolution, "why"));
-    }
-    const json_t *side = json_object_get(answer, "side");
-    if (side != NULL) {
-        print_line(stdout, "the %s side of the model serves it, because %s", text_of(side, "name"),
-                   text_of(side, "why"));
-    }
-}
-
-static void print_all_json(const struct answers *answers, const char *worker, bool agree)
-{
-    print_verdict_json(answers, json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker,
-                                          "nodes", answers_json(answers)));
-}
-
-static enum outcome print_verdict(const struct context *context, const struct answers *answers)
-{
-    const json_t *first = NULL;
-    for (size_t i = 0; i < answers->count && first == NULL; i++) {
-        first = answers->items[i].json;
-    }
-    const char *worker = text_of(first, "worker");
-    if (!context->json) {
-        print_resolution(first);
-        if (!print_candidates(context, answers, first)) {
-            return OUTCOME_USAGE;
+        print_line(stdout, "%s resolves to %s%s%s", resolution->name, node->model,
+                   resolution->fallback ? ", as a fallback for " : "",
+                   resolution->fallback ? resolution->preferred : "");
+        if (resolution->why[0] != '\0') {
+            print_line(stdout, "because %s", resolution->why);
         }
-        print_passed_over(context, first);
-        putchar('\n');
     }
-    size_t different = print_nodes(context, answers, first);
-    if (!context->json) {
-        print_waits(answers);
+    if (node->side != NULL) {
+        print_line(stdout, "the %s side of the model serves it, because %s", node->side->name,
+                   node->side->why);
     }
+}
+
+static void print_verdict(const struct answers *answers, const struct gv_report_explanation *first,
+                          size_t different)
+{
     size_t asked = answers->answered;
-    if (context->json) {
-        print_all_json(answers, worker, different == 0);
-    } else if (first == NULL) {
+    if (asked == 0) {
         print_verdict_line(answers, "PARTIAL: no node has explained it");
-    } else if (worker[0] == '\0') {
-        print_verdict_line(answers, "DEGRADED: no worker would take it: %s %s",
-                           text_of(first, "problem"), text_of(first, "detail"));
+    } else if (first->worker[0] == '\0') {
+        print_verdict_line(answers, "DEGRADED: no worker would take it: %s %s", first->problem,
+                           first->detail);
     } else if (different > 0) {
         print_verdict_line(answers, "DEGRADED: %zu of %zu nodes would choose another worker",
                            different, asked);
     } else {
-        const char *skip = text_of(first, "prefill_skipped");
+        const char *skip = first->prefill_skipped;
         print_verdict_line(answers, "%s: all %zu nodes that responded choose %s%s%s",
-                           verdict_word(answers), asked, worker,
+                           verdict_word(answers), asked, first->worker,
                            skip[0] != '\0' ? ", without prefill: " : "", skip);
     }
-    bool good = worker[0] != '\0' && different == 0;
-    return answers_outcome(answers, good);
+}
+
+static enum outcome show(const struct context *context, const struct answers *answers)
+{
+    struct gv_report_explanation_list nodes = {};
+    GV_EACH (answer, *answers) {
+        if (answer->json != nullptr) {
+            GV_REPORT_APPEND(scratch, &nodes, &DECODE(explanation, answer->json));
+        }
+    }
+    const struct gv_report_explanation *first =
+        nodes.count > 0 ? nodes.items : &DECODE(explanation, nullptr);
+    size_t different = 0;
+    GV_EACH (node, nodes) {
+        different += strcmp(node->worker, first->worker) != 0;
+    }
+    if (context->json) {
+        print_verdict_json(answers, json_pack("{s:b, s:s, s:o}", "agree", different == 0, "worker",
+                                              first->worker, "nodes", answers_json(answers)));
+    } else {
+        print_resolution(first);
+        if (!print_candidates(context, &nodes, first)) {
+            return OUTCOME_USAGE;
+        }
+        print_passed_over(context, first);
+        putchar('\n');
+        print_nodes(context, &nodes, first);
+        print_waits(&nodes);
+        print_verdict(answers, first, different);
+    }
+    return answers_outcome(answers, first->worker[0] != '\0' && different == 0);
 }
 
 /* Ask all nodes, or with --one-node only the endpoint's. */
@@ -351,15 +305,9 @@ static bool ask_nodes(const struct context *context, const char *path, struct gv
     if (json == NULL) {
         return false;
     }
-    *answers = (struct answers){.items = calloc(1, sizeof *answers->items), .count = 1};
-    if (answers->items == NULL) {
-        json_decref(json);
-        fputs("vinectl: out of memory\n", stderr);
-        return false;
-    }
-    snprintf(answers->items[0].node, sizeof answers->items[0].node, "%s", text_of(json, "node"));
+    *answers =
+        (struct answers){.items = new_array(1, sizeof *answers->items), .count = 1, .answered = 1};
     answers->items[0].json = json;
-    answers->answered = 1;
     return true;
 }
 
@@ -432,7 +380,7 @@ enum outcome explain_command(const struct context *context)
     if (strlen(path) >= PATH_BYTES_MAX) {
         fputs("vinectl: what is to be explained is named at too great a length\n", stderr);
     } else if (ask_nodes(context, path, gv_buf_slice(&request), &answers, &outcome)) {
-        outcome = print_verdict(context, &answers);
+        outcome = show(context, &answers);
         answers_deinit(&answers);
     }
     free(path);

@@ -7,9 +7,8 @@
 #include "grapevine/config/model_option.h"
 #include "grapevine/net/loop.h"
 #include "vinectl/ask.h"
-#include "vinectl/overview.h"
+#include "vinectl/columns.h"
 #include "vinectl/selection.h"
-#include "vinectl/table.h"
 #include "vinectl/visible.h"
 
 #include <stdio.h>
@@ -19,40 +18,46 @@
 #define PATH        "/grapevine/v1/models"
 #define POLL_MS     50
 #define NAMES_SHOWN 8
-#define CELL_BYTES  (GV_NAMES_TARGETS_MAX * (GV_WORKER_MODEL_MAX + 16))
 
-static const struct question listing = {.path = PATH};
-
-static void complain_of(const json_t *nodes, const char *what)
+static void complain_of(const struct gv_report_line_list *nodes, const char *what)
 {
-    if (json_array_size(nodes) > 0) {
-        print_error("%s: %s", gv_json_join(nodes, NAMES_SHOWN).text, what);
+    if (nodes->count > 0) {
+        print_error("%s: %s", gv_report_join(scratch, nodes, NAMES_SHOWN), what);
     }
+}
+
+/* Print what a node has sent, with a list of nodes as the further member `name`. */
+static void print_with_nodes(const struct answers *answers, json_t *json, const char *name,
+                             const struct gv_report_line_list *nodes)
+{
+    json_t *names = json_array();
+    GV_EACH (node, *nodes) {
+        json_array_append_new(names, json_string(node->text));
+    }
+    json_object_set_new(json, name, names);
+    print_verdict_json(answers, json_incref(json));
 }
 
 /* ---- the list ---- */
 
 /* Only a model whose requests are queued with a TTFT target has an estimate. */
-static void print_estimates(const struct context *context, json_t *models)
+static void print_estimates(const struct context *context,
+                            const struct gv_report_known_model_list *models)
 {
     static const char *const names[] = {"TTFT TARGET OF", "POOL",        "#TARGET", "#ATTAINABLE",
                                         "#ENGINES",       "#FOR-TARGET", NULL};
     struct table table;
-    const char *name;
-    json_t *model;
     table_init(&table, names);
-    json_object_foreach(models, name, model)
-    {
-        const json_t *estimate = json_object_get(model, "ttft_estimate");
+    GV_EACH (model, *models) {
+        const struct gv_report_ttft_estimate *estimate = model->supply.ttft_estimate;
         if (estimate != NULL) {
-            bool has_number = number_of(estimate, "target_engines") > 0;
-            table_text(&table, name);
-            table_text(&table, text_of(estimate, "pool"));
-            overview_add_figure(&table, estimate, "target_ms", GV_UNIT_MS);
-            overview_add_figure(&table, estimate, "attainable_ms", GV_UNIT_MS);
-            table_number(&table, number_of(estimate, "ready_engines"));
-            overview_add_figure(&table, has_number ? estimate : NULL, "target_engines",
-                                GV_UNIT_AMOUNT);
+            table_text(&table, model->name);
+            table_text(&table, estimate->pool);
+            CELL_ADD(&table, ttft_estimate, estimate, target_ms);
+            CELL_ADD(&table, ttft_estimate, estimate, attainable_ms);
+            table_number(&table, estimate->ready_engines);
+            CELL_ADD(&table, ttft_estimate, estimate->target_engines > 0 ? estimate : nullptr,
+                     target_engines);
         }
     }
     if (table.cell_count > 0) {
@@ -62,86 +67,76 @@ static void print_estimates(const struct context *context, json_t *models)
     table_deinit(&table);
 }
 
-static void print_models(const struct context *context, json_t *models)
+static void print_models(const struct context *context,
+                         const struct gv_report_known_model_list *models)
 {
     static const char *const names[] = {"MODEL", "#READY", "#WORKERS", "#NEEDED", NULL};
     struct table table;
-    const char *name;
-    json_t *model;
     table_init(&table, names);
-    json_object_foreach(models, name, model)
-    {
-        table_text(&table, name);
-        table_number(&table, number_of(model, "ready"));
-        table_number(&table, number_of(model, "workers"));
-        if (json_object_get(model, "engines_needed") != NULL) {
-            table_number(&table, number_of(model, "engines_needed"));
-        } else {
-            table_text(&table, NULL);
-        }
+    GV_EACH (model, *models) {
+        table_text(&table, model->name);
+        table_number(&table, model->supply.ready);
+        table_number(&table, model->supply.workers);
+        CELL_ADD(&table, model_supply, &model->supply, engines_needed);
     }
     table_print(&table, context->headers);
     table_deinit(&table);
     print_estimates(context, models);
 }
 
-static void add_targets(struct table *table, const json_t *targets)
+static const char *describe_targets(const struct gv_report_rule_target_list *targets)
 {
-    char text[CELL_BYTES] = "";
-    size_t len = 0, count = json_array_size(targets);
+    const char *text = "";
     double sum = 0;
-    for (size_t i = 0; i < count; i++) {
-        sum += (double)number_of(json_array_get(targets, i), "weight");
+    GV_EACH (target, *targets) {
+        sum += (double)target->weight;
     }
-    for (size_t i = 0; i < count && len < sizeof text; i++) {
-        const json_t *target = json_array_get(targets, i);
-        len += (size_t)snprintf(text + len, sizeof text - len, "%s%s %.4g%%", i > 0 ? ", " : "",
-                                text_of(target, "model"),
-                                sum > 0 ? 100 * (double)number_of(target, "weight") / sum : 0);
+    for (size_t i = 0; i < targets->count && i < GV_NAMES_TARGETS_MAX; i++) {
+        const struct gv_report_rule_target *target = &targets->items[i];
+        text = gv_report_print(scratch, "%s%s%s %.4g%%", text, i > 0 ? ", " : "", target->model,
+                               sum > 0 ? 100 * (double)target->weight / sum : 0);
     }
-    table_text(table, count == 1 ? text_of(json_array_get(targets, 0), "model") : text);
+    return targets->count == 1 ? targets->items[0].model : text;
 }
 
-static void add_rule(struct table *table, const json_t *rule)
+static void add_rule(struct table *table, const struct gv_report_model_rule *rule)
 {
-    char text[CELL_BYTES];
-    struct gv_json_list fallbacks =
-        gv_json_join(json_object_get(rule, "fallbacks"), GV_NAMES_FALLBACKS_MAX);
-    double wait_s = (double)number_of(rule, "fallback_wait_ms") / 1000;
-    table_text(table, text_of(rule, "name"));
-    add_targets(table, json_object_get(rule, "targets"));
-    snprintf(text, sizeof text, "%s after %g s", fallbacks.text, wait_s);
-    table_text(table, wait_s > 0 ? text : fallbacks.text);
-    table_text(table, text_of(rule, "source"));
-    table_text(table, text_of(rule, "origin"));
-    snprintf(text, sizeof text, "no worker serves %s", text_of(rule, "unknown_target"));
-    bool is_unserved = text_of(rule, "unknown_target")[0] != '\0';
-    table_text(table,
-               is_unserved && text_of(rule, "fault")[0] == '\0' ? text : text_of(rule, "fault"));
+    const char *fallbacks =
+        gv_report_join(scratch, &rule->effect.fallbacks, GV_NAMES_FALLBACKS_MAX);
+    double wait_s = (double)rule->effect.fallback_wait_ms / 1000;
+    table_text(table, rule->effect.name);
+    table_text(table, describe_targets(&rule->effect.targets));
+    table_text(table, wait_s > 0 ? gv_report_print(scratch, "%s after %g s", fallbacks, wait_s)
+                                 : fallbacks);
+    table_text(table, rule->source);
+    table_text(table, rule->origin);
+    table_text(table, rule->fault == nullptr && rule->unknown_target != nullptr
+                          ? gv_report_print(scratch, "no worker serves %s", rule->unknown_target)
+                          : rule->fault);
 }
 
-static bool have_same_effect(const json_t *rules, const json_t *others)
+static bool have_same_effect(const struct gv_report_model_rule_list *rules,
+                             const struct gv_report_model_rule_list *others)
 {
-    static const char *const members[] = {"name", "targets", "fallbacks", "fallback_wait_ms"};
-    bool is_same = json_array_size(rules) == json_array_size(others);
-    for (size_t i = 0; is_same && i < json_array_size(rules); i++) {
-        for (size_t j = 0; is_same && j < sizeof members / sizeof members[0]; j++) {
-            is_same = json_equal(json_object_get(json_array_get(rules, i), members[j]),
-                                 json_object_get(json_array_get(others, i), members[j]));
-        }
+    bool is_same = rules->count == others->count;
+    for (size_t i = 0; is_same && i < rules->count; i++) {
+        json_t *rule = GV_REPORT_ENCODE(nullptr, rule_effect, &rules->items[i].effect);
+        json_t *other = GV_REPORT_ENCODE(nullptr, rule_effect, &others->items[i].effect);
+        is_same = json_equal(rule, other);
+        json_decref(rule);
+        json_decref(other);
     }
     return is_same;
 }
 
-static void print_verdict(const struct answers *answers, const json_t *shown, size_t count,
-                          size_t faults)
+static void print_verdict(const struct answers *answers,
+                          const struct gv_report_line_list *differing, size_t count, size_t faults)
 {
-    const json_t *differing = json_object_get(shown, "nodes_that_differ");
     complain_of(differing, "other rules are in force there; vinectl diff compares the options");
     if (faults > 0) {
         print_verdict_line(answers, "DEGRADED: %zu of %zu rules have a fault; set or unset them",
                            faults, count);
-    } else if (json_array_size(differing) > 0) {
+    } else if (differing->count > 0) {
         print_verdict_line(answers, "DEGRADED: not all of %zu nodes have the same rules",
                            answers->answered);
     } else {
@@ -150,78 +145,71 @@ static void print_verdict(const struct answers *answers, const json_t *shown, si
     }
 }
 
-/* Print `shown` with the selected rules. false: the selection cannot be used. */
-static bool print_list(const struct context *context, const struct answers *answers, json_t *shown,
-                       size_t faults)
+/* The selection is of the rules. */
+static enum outcome show(const struct context *context, const struct answers *answers)
 {
     static const char *const names[] = {"NAME",   "GOES TO", "FALLBACK", "SOURCE",
                                         "SET BY", ">NOTE",   NULL};
     static const char *const optional[] = {"SET BY", NULL};
-    json_t *rules = json_object_get(shown, "rules");
-    size_t count = json_array_size(rules);
+    json_t *json = json_deep_copy(answers_own(answers));
+    json =
+        gv_report_keep(scratch, json != NULL ? json : json_pack("{s:{}, s:[]}", "models", "rules"));
+    const struct gv_report_models own = DECODE(models, json);
+    struct gv_report_line_list differing = {};
+    GV_EACH (answer, *answers) {
+        if (answer->json != nullptr &&
+            !have_same_effect(&own.rules, &DECODE(models, answer->json).rules)) {
+            gv_report_add_line(scratch, &differing, answer->node);
+        }
+    }
+    size_t faults = 0;
     struct table table;
     table_init(&table, names);
     table.optional = optional;
-    for (size_t i = 0; i < count; i++) {
-        add_rule(&table, json_array_get(rules, i));
+    GV_EACH (rule, own.rules) {
+        faults += rule->fault != nullptr;
+        add_rule(&table, rule);
     }
-    bool is_usable = selection_apply(&context->selection, &table, rules);
+    bool is_usable = selection_apply(&context->selection, &table, MEMBER(json, models, rules));
     if (is_usable && context->json) {
-        print_verdict_json(answers, json_incref(shown));
+        print_with_nodes(answers, json, "nodes_that_differ", &differing);
     } else if (is_usable) {
-        print_models(context, json_object_get(shown, "models"));
-        if (count > 0) {
+        print_models(context, &own.models);
+        if (own.rules.count > 0) {
             putchar('\n');
             table_print(&table, context->headers);
         }
-        print_verdict(answers, shown, count, faults);
+        print_verdict(answers, &differing, own.rules.count, faults);
     }
     table_deinit(&table);
-    return is_usable;
+    return is_usable ? answers_outcome(answers, faults == 0 && differing.count == 0)
+                     : OUTCOME_USAGE;
 }
 
 static enum outcome list(const struct context *context)
 {
     struct answers answers;
     enum outcome outcome = OUTCOME_OK;
-    if (!ask_names(context, &answers, &outcome)) {
-        return outcome;
+    if (ask_all(context, PATH, gv_slice_of(NULL, 0), &answers, &outcome)) {
+        outcome = show(context, &answers);
+        answers_deinit(&answers);
     }
-    ask_each(context, listing, &answers);
-    json_t *shown = json_deep_copy(answers_own(&answers));
-    shown = shown != NULL ? shown : json_pack("{s:{}, s:[]}", "models", "rules");
-    const json_t *rules = json_object_get(shown, "rules");
-    json_t *differing = json_array();
-    size_t faults = 0;
-    for (size_t i = 0; i < answers.count; i++) {
-        const json_t *others = json_object_get(answers.items[i].json, "rules");
-        if (others != NULL && !have_same_effect(rules, others)) {
-            json_array_append_new(differing, json_string(answers.items[i].node));
-        }
-    }
-    for (size_t i = 0; i < json_array_size(rules); i++) {
-        faults += json_object_get(json_array_get(rules, i), "fault") != NULL;
-    }
-    bool is_good = faults == 0 && json_array_size(differing) == 0;
-    json_object_set_new(shown, "nodes_that_differ", differing);
-    outcome = print_list(context, &answers, shown, faults) ? answers_outcome(&answers, is_good)
-                                                           : OUTCOME_USAGE;
-    answers_deinit(&answers);
-    json_decref(shown);
     return outcome;
 }
 
 /* ---- changes ---- */
 
 /* A later change by somebody else has passed this one, so it counts too. */
-static bool has_change(const json_t *answer, const char *name, uint64_t version_ms, bool is_unset)
+static bool has_change(json_t *answer, const struct gv_report_rule_change *change)
 {
-    const json_t *rule = item_with(answer, "rules", "name", name);
-    return number_of(rule, "version_ms") >= version_ms ||
-           (is_unset && strcmp(text_of(rule, "source"), "setting") != 0);
+    const struct gv_report_model_rule_list rules = DECODE(models, answer).rules;
+    const struct gv_report_model_rule *rule = GV_REPORT_FIND(rules, effect.name, change->name);
+    bool is_set = rule != nullptr && strcmp(rule->source, "setting") == 0;
+    return (is_set ? rule->version_ms.value : 0) >= change->version_ms ||
+           (!is_set && strcmp(change->status, "unset") == 0);
 }
 
-static enum outcome await_change(const struct context *context, json_t *result, bool is_unset)
+static enum outcome await_change(const struct context *context, json_t *result)
 {
     struct answers answers;
     enum outcome outcome = OUTCOME_OK;
@@ -229,32 +217,30 @@ static enum outcome await_change(const struct context *context, json_t *result, 
         return OUTCOME_PARTIAL; /* the change is made */
     }
     uint64_t until_us = gv_clock_us() + context->timeout_ms * 1000;
-    json_t *behind = json_array();
+    struct gv_report_line_list behind = {};
+    struct gv_report_rule_change change;
     do {
-        if (json_array_size(behind) > 0) {
+        if (behind.count > 0) {
             pause_ms(POLL_MS);
         }
-        json_array_clear(behind);
-        ask_each(context, listing, &answers);
-        for (size_t i = 0; i < answers.count; i++) {
-            const json_t *answer = answers.items[i].json;
-            if (answer != NULL && !has_change(answer, text_of(result, "name"),
-                                              number_of(result, "version_ms"), is_unset)) {
-                json_array_append_new(behind, json_string(answers.items[i].node));
+        gv_report_memory_clear(scratch);
+        behind = (struct gv_report_line_list){};
+        change = DECODE(rule_change, result);
+        ask_each(context, (struct question){.path = PATH}, &answers);
+        GV_EACH (answer, answers) {
+            if (answer->json != NULL && !has_change(answer->json, &change)) {
+                gv_report_add_line(scratch, &behind, answer->node);
             }
         }
-    } while (json_array_size(behind) > 0 && gv_clock_us() < until_us);
-    size_t lacking = json_array_size(behind);
-    complain_of(behind, "the change has not arrived yet; see vinectl reachability");
-    json_object_set_new(result, "nodes_behind", behind);
+    } while (behind.count > 0 && gv_clock_us() < until_us);
+    complain_of(&behind, "the change has not arrived yet; see vinectl reachability");
     if (context->json) {
-        print_verdict_json(&answers, json_incref(result));
+        print_with_nodes(&answers, result, "nodes_behind", &behind);
     } else {
-        print_verdict_line(&answers, "%s: %s on %zu of %zu nodes", text_of(result, "name"),
-                           text_of(result, "status"), answers.answered - lacking,
-                           answers.answered + answers.silent);
+        print_verdict_line(&answers, "%s: %s on %zu of %zu nodes", change.name, change.status,
+                           answers.answered - behind.count, answers.answered + answers.silent);
     }
-    outcome = lacking > 0 ? OUTCOME_PARTIAL : answers_outcome(&answers, true);
+    outcome = behind.count > 0 ? OUTCOME_PARTIAL : answers_outcome(&answers, true);
     answers_deinit(&answers);
     return outcome;
 }
@@ -263,7 +249,6 @@ static enum outcome await_change(const struct context *context, json_t *result, 
 static enum outcome change(const struct context *context, json_t *edit)
 {
     enum outcome outcome = OUTCOME_OK;
-    bool is_unset = flag_of(edit, "unset");
     json_object_set_new(edit, "force", json_boolean(context->force));
     if (context->revoke) { /* nodes up to 0.7.0 refuse the member */
         json_object_set_new(edit, "revoke", json_true());
@@ -279,17 +264,18 @@ static enum outcome change(const struct context *context, json_t *edit)
     if (result == NULL) {
         return outcome;
     }
-    if (text_of(result, "warning")[0] != '\0') {
-        print_error("warning: %s", text_of(result, "warning"));
+    const struct gv_report_rule_change made = DECODE(rule_change, result);
+    if (made.warning != nullptr) {
+        print_error("warning: %s", made.warning);
     }
     if (!context->no_wait) {
-        outcome = await_change(context, result, is_unset);
+        outcome = await_change(context, result);
     } else {
         outcome = members_name_absent(context, result);
         if (context->json) {
             print_json(json_incref(result));
         } else {
-            print_line(stdout, "%s: %s", text_of(result, "name"), text_of(result, "status"));
+            print_line(stdout, "%s: %s", made.name, made.status);
         }
     }
     json_decref(result);

@@ -1,135 +1,101 @@
 /* session_turns.c - see session_turns.h. */
 #include "vinectl/commands/session_turns.h"
 
-#include "vinectl/overview.h"
+#include "vinectl/selection.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
-static void say(json_t *reasons, const char *format, ...) GV_PRINTF(2, 3);
+#define SAY(reasons, ...)                                                                          \
+    gv_report_add_line(scratch, reasons, gv_report_print(scratch, __VA_ARGS__))
 
-static void say(json_t *reasons, const char *format, ...)
+static void explain_waits(const struct gv_report_turn *turn, struct gv_report_line_list *reasons)
 {
-    va_list args;
-    va_start(args, format);
-    json_array_append_new(reasons, json_vsprintf(format, args));
-    va_end(args);
-}
-
-static void explain_waits(const json_t *turn, json_t *reasons)
-{
-    const char *reason = text_of(turn, "queue_reason");
-    if (number_of(turn, "wait_ms") > 0) {
-        say(reasons, "queued %s at the node's limit", figure(turn, "wait_ms", GV_UNIT_MS).text);
+    const char *reason = gv_or_empty(turn->queue_reason);
+    if (turn->wait_ms > 0) {
+        SAY(reasons, "queued %s at the node's limit", FIGURE(turn, turn, wait_ms));
     }
     if (strcmp(reason, "turn") == 0) {
-        say(reasons, "queued %s behind other requests", figure(turn, "queue_ms", GV_UNIT_MS).text);
+        SAY(reasons, "queued %s behind other requests", FIGURE(turn, turn, queue_ms));
     } else if (reason[0] != '\0') {
-        say(reasons, "queued %s for %s%s", figure(turn, "queue_ms", GV_UNIT_MS).text,
+        SAY(reasons, "queued %s for %s%s", FIGURE(turn, turn, queue_ms),
             strcmp(reason, "worker") == 0 ? "a " : "", reason);
     }
 }
 
-static void explain_placement(const json_t *turn, json_t *reasons)
+static void explain_placement(const struct gv_report_turn *turn,
+                              struct gv_report_line_list *reasons)
 {
-    uint64_t retries = number_of(turn, "retries");
-    const char *from = address_of(text_of(turn, "moved_from"));
-    if (retries > 0) {
-        say(reasons, "retried %" PRIu64 " time%s (%s)", retries, retries > 1 ? "s" : "",
-            text_of(turn, "retry_cause"));
+    if (turn->retries > 0) {
+        SAY(reasons, "retried %" PRIu64 " time%s (%s)", turn->retries, turn->retries > 1 ? "s" : "",
+            gv_or_empty(turn->retry_cause));
     }
-    if (number_of(turn, "continuations") > 0) {
-        say(reasons, "failed over in mid-stream");
+    if (turn->continuations > 0) {
+        SAY(reasons, "failed over in mid-stream");
     }
-    if (json_object_get(turn, "moved_from") != NULL) {
-        say(reasons, "moved from %s", from[0] != '\0' ? from : "a worker that is gone");
+    if (turn->moved_from != NULL) {
+        const char *from = address_of(turn->moved_from);
+        SAY(reasons, "moved from %s", from[0] != '\0' ? from : "a worker that is gone");
     }
-    if (json_object_get(turn, "moved_from_dp_rank") != NULL) {
-        say(reasons, "moved from rank %" PRIu64 " to rank %" PRIu64,
-            number_of(turn, "moved_from_dp_rank"), number_of(turn, "moved_to_dp_rank"));
+    if (turn->moved_from_dp_rank.is_known) {
+        SAY(reasons, "moved from rank %" PRIu64 " to rank %" PRIu64, turn->moved_from_dp_rank.value,
+            turn->moved_to_dp_rank.value);
     }
-    if (json_object_get(turn, "fallback_reason") != NULL) {
-        say(reasons, "fell back to %s (%s)", text_of(turn, "model"),
-            text_of(turn, "fallback_reason"));
+    if (turn->fallback_reason != NULL) {
+        SAY(reasons, "fell back to %s (%s)", turn->place.model, turn->fallback_reason);
     }
-    if (flag_of(turn, "at_provider")) {
-        say(reasons, "at a provider");
+    if (turn->at_provider) {
+        SAY(reasons, "at a provider");
     }
 }
 
-static void explain_prefill(const json_t *turn, json_t *reasons)
+static void explain_prefill(const struct gv_report_turn *turn, struct gv_report_line_list *reasons)
 {
-    json_t *causes = json_object_get(turn, "causes");
-    const char *cause = NULL;
-    const json_t *tokens = NULL;
-    json_object_foreach(causes, cause, tokens)
-    {
-        if (strcmp(cause, "new") != 0) {
-            say(reasons, "recomputed %lld tokens (%s)", json_integer_value(tokens), cause);
+    GV_EACH (cause, turn->causes) {
+        if (strcmp(cause->name, "new") != 0) {
+            SAY(reasons, "recomputed %" PRIu64 " tokens (%s)", cause->count, cause->name);
         }
     }
-    if (number_of(causes, "new") > 0) {
-        say(reasons, "prefill of %" PRIu64 " new tokens", number_of(causes, "new"));
+    uint64_t new_tokens = gv_report_count_of(&turn->causes, "new");
+    if (new_tokens > 0) {
+        SAY(reasons, "prefill of %" PRIu64 " new tokens", new_tokens);
     }
 }
 
-/* All that has delayed the turn, in the order in which it happened. What counts as slow depends on
- * the model, so there is no threshold. */
-static json_t *explain(const json_t *turn)
+/* What counts as slow depends on the model, so there is no threshold. */
+const char *session_turns_explain(const struct gv_report_turn *turn)
 {
-    json_t *reasons = json_array();
-    explain_waits(turn, reasons);
-    explain_placement(turn, reasons);
-    explain_prefill(turn, reasons);
-    json_t *why = json_string(gv_json_join(reasons, SIZE_MAX).text);
-    json_decref(reasons);
-    return why;
+    struct gv_report_line_list reasons = {};
+    explain_waits(turn, &reasons);
+    explain_placement(turn, &reasons);
+    explain_prefill(turn, &reasons);
+    return gv_report_join(scratch, &reasons, SIZE_MAX);
 }
 
-static int newest_first(const void *a, const void *b)
+int session_turns_newest_first(const void *first, const void *second)
 {
-    int order = compare_members(b, a, "started_at_ms");
-    return order != 0 ? order : compare_members(b, a, "turn");
+    const struct gv_report_merged_turn *a = first, *b = second;
+    int order = highest_first(a->turn.started_at_ms, b->turn.started_at_ms);
+    return order != 0 ? order : highest_first(a->turn.turn, b->turn.turn);
 }
 
-json_t *session_turns_merge(const struct answers *answers)
+void session_turns_add_cached(struct table *table, struct gv_maybe_count cached_tokens,
+                              uint64_t prompt_tokens, bool is_estimated)
 {
-    json_t *merged = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        const json_t *turns = json_object_get(answers->items[i].json, "turns");
-        for (size_t at = 0; at < json_array_size(turns); at++) {
-            json_t *turn = json_array_get(turns, at);
-            json_object_set_new(turn, "node", json_string(answers->items[i].node));
-            json_object_set_new(turn, "why", explain(turn));
-            json_array_append(merged, turn);
-        }
-    }
-    sort_items(merged, newest_first);
-    return merged;
-}
-
-void session_turns_add_cached(struct table *table, const json_t *item)
-{
-    char text[32];
-    if (number_of(item, "prompt_tokens") == 0 || json_object_get(item, "cached_tokens") == NULL) {
+    if (prompt_tokens == 0 || !cached_tokens.is_known) {
         table_text(table, NULL);
         return;
     }
-    double share =
-        (double)number_of(item, "cached_tokens") / (double)number_of(item, "prompt_tokens");
-    (void)snprintf(text, sizeof text, "%s%.0f%%", flag_of(item, "estimated") ? "~" : "",
-                   100 * share);
-    table_figure(table, text, share);
+    double share = (double)cached_tokens.value / (double)prompt_tokens;
+    table_figure(table, gv_report_print(scratch, "%s%.0f%%", is_estimated ? "~" : "", 100 * share),
+                 share);
 }
 
 #define TURN_COLUMNS                                                                               \
     "#TURN", "#AGE", "NODE", "WORKER", "OUTCOME", "#PROMPT", "#CACHED", "#OUTPUT", "#LOAD",        \
         "#TTFT", "#TOTAL"
 
-void session_turns_list(struct table *table, const json_t *turns, bool is_wide)
+void session_turns_list(struct table *table, const struct gv_report_merged_turn_list *turns,
+                        bool is_wide)
 {
     static const char *const names[] = {TURN_COLUMNS, ">WHY", NULL};
     static const char *const wide_names[] = {TURN_COLUMNS, "MODEL", "PREFILL",
@@ -137,24 +103,24 @@ void session_turns_list(struct table *table, const json_t *turns, bool is_wide)
     static const char *const optional[] = {"NODE", "LOAD", "OUTPUT", "AGE", NULL};
     table_init(table, is_wide ? wide_names : names);
     table->optional = optional;
-    for (size_t i = 0; i < json_array_size(turns); i++) {
-        const json_t *turn = json_array_get(turns, i);
-        table_number(table, number_of(turn, "turn"));
-        table_age(table, number_of(turn, "age_ms") / 1000);
-        table_text(table, text_of(turn, "node"));
-        table_text(table, text_of(turn, "worker"));
-        table_text(table, text_of(turn, "outcome"));
-        table_number(table, number_of(turn, "prompt_tokens"));
-        session_turns_add_cached(table, turn);
-        overview_add_figure(table, turn, "output_tokens", GV_UNIT_AMOUNT);
-        overview_add_figure(table, turn, "load", GV_UNIT_AMOUNT);
-        overview_add_figure(table, turn, "ttft_ms", GV_UNIT_MS);
-        overview_add_figure(table, turn, "total_ms", GV_UNIT_MS);
+    GV_EACH (row, *turns) {
+        const struct gv_report_turn *turn = &row->turn;
+        table_number(table, turn->turn);
+        table_age(table, turn->age_ms / 1000);
+        table_text(table, row->node);
+        table_text(table, turn->place.worker);
+        table_text(table, turn->outcome);
+        table_number(table, turn->prompt_tokens);
+        session_turns_add_cached(table, turn->cached_tokens, turn->prompt_tokens, turn->estimated);
+        CELL_ADD(table, turn, turn, output_tokens);
+        CELL_ADD(table, turn, turn, load);
+        CELL_ADD(table, turn, turn, ttft_ms);
+        CELL_ADD(table, turn, turn, total_ms);
         if (is_wide) {
-            table_text(table, text_of(turn, "model"));
-            table_text(table, text_of(turn, "prefill"));
-            table_text(table, text_of(turn, "request_id"));
+            table_text(table, turn->place.model);
+            table_text(table, turn->place.prefill);
+            table_text(table, turn->request_id);
         }
-        table_text(table, text_of(turn, "why"));
+        table_text(table, row->why);
     }
 }

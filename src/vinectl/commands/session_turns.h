@@ -2,16 +2,20 @@
 #ifndef GV_VINECTL_SESSION_TURNS_H
 #define GV_VINECTL_SESSION_TURNS_H
 
-#include "vinectl/ask.h"
-#include "vinectl/table.h"
+#include "vinectl/columns.h"
 
-/** A new array of the turns of all nodes, the newest first. Each gains "node" and "why". */
-json_t *session_turns_merge(const struct answers *answers);
+/** All that has delayed the turn, in the order in which it happened. It lies in `scratch`. */
+const char *session_turns_explain(const struct gv_report_turn *turn);
+
+/** Orders merged turns, for qsort(). */
+int session_turns_newest_first(const void *first, const void *second);
 
 /** Begin `table` with a row for each of `turns`. */
-void session_turns_list(struct table *table, const json_t *turns, bool is_wide);
+void session_turns_list(struct table *table, const struct gv_report_merged_turn_list *turns,
+                        bool is_wide);
 
 /** Add the cell with the cached share of a turn or a session. */
-void session_turns_add_cached(struct table *table, const json_t *item);
+void session_turns_add_cached(struct table *table, struct gv_maybe_count cached_tokens,
+                              uint64_t prompt_tokens, bool is_estimated);
 
 #endif

@@ -4,223 +4,199 @@
  */
 #include "grapevine/base/text.h"
 #include "vinectl/ask.h"
+#include "vinectl/columns.h"
 #include "vinectl/request.h"
 #include "vinectl/selection.h"
-#include "vinectl/table.h"
 #include "vinectl/visible.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
-static const char *const counts[] = {"requests",      "limited",       "prompt_tokens",
-                                     "cached_tokens", "output_tokens", "estimated_tokens",
-                                     "tokens_per_min"};
-
-static void add_number(json_t *sum, const char *name, uint64_t number)
-{
-    uint64_t total = number_of(sum, name) + number;
-    json_object_set_new(sum, name, json_integer((json_int_t)total));
-}
-
-/* Add the counts of `row` to the sum for its value of `column`, and return that sum. */
-static json_t *add_counts(json_t *sums, const json_t *row, const char *column)
-{
-    const char *name = text_of(row, column);
-    json_t *sum = json_object_get(sums, name);
-    if (sum == NULL) {
-        sum = json_pack("{s:s}", column, name);
-        json_object_set_new(sums, name, sum);
-    }
-    for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
-        add_number(sum, counts[i], number_of(row, counts[i]));
-    }
-    add_number(sum, "unreported_tokens", number_of(row, "unreported_tokens"));
-    return sum;
-}
-
-static void add_row(json_t *sums, const json_t *row, const char *column)
-{
-    json_t *sum = add_counts(sums, row, column);
-    if (json_object_get(row, "provider") != NULL) {
-        add_number(sum, "provider_tokens",
-                   number_of(row, "prompt_tokens") + number_of(row, "output_tokens"));
-    }
-    if (strcmp(column, "tenant") == 0 && json_object_get(row, "token_limit") != NULL) {
-        json_object_set(sum, "token_limit", json_object_get(row, "token_limit"));
-        json_object_set(sum, "tokens_left", json_object_get(row, "tokens_left"));
-    }
-    if (json_object_get(sum, "idle_s") == NULL ||
-        number_of(row, "idle_s") < number_of(sum, "idle_s")) {
-        json_object_set_new(sum, "idle_s", json_integer((json_int_t)number_of(row, "idle_s")));
-    }
-}
-
-struct ranked {
-    const char *name;
-    uint64_t tokens;
-    json_t *row;
+struct usage {
+    struct gv_report_usage_sums sums;
+    struct gv_report_provider_usage_list accounts; /* one for each provider */
 };
 
-static int heaviest_first(const void *left, const void *right)
+/* ---- adding up ---- */
+
+static uint64_t tokens_of(const struct gv_report_spending *spending)
 {
-    const struct ranked *a = left, *b = right;
-    int order = (a->tokens < b->tokens) - (a->tokens > b->tokens);
-    return order != 0 ? order : gv_text_compare_natural(a->name, b->name);
+    return spending->prompt_tokens + spending->output_tokens;
 }
 
-/* A new array: the rows in `member` of all nodes, added up by `column`, the heaviest first. */
-static json_t *add_up(const struct answers *answers, const char *member, const char *column)
+static const char *name_of(const struct gv_report_usage_sum *row)
 {
-    json_t *sums = json_object();
-    json_t *row;
-    for (size_t i = 0; i < answers->count; i++) {
-        size_t at;
-        json_array_foreach(json_object_get(answers->items[i].json, member), at, row)
-        {
-            add_row(sums, row, column);
-        }
-    }
-    struct ranked *rows = new_array(json_object_size(sums), sizeof *rows);
-    size_t count = 0;
-    const char *name;
-    json_object_foreach(sums, name, row)
-    {
-        uint64_t tokens = number_of(row, "prompt_tokens") + number_of(row, "output_tokens");
-        rows[count++] = (struct ranked){.name = name, .tokens = tokens, .row = row};
-    }
-    qsort(rows, count, sizeof *rows, heaviest_first);
-    json_t *sorted = json_array();
-    for (size_t i = 0; i < count; i++) {
-        json_array_append(sorted, rows[i].row);
-    }
-    free(rows);
-    json_decref(sums);
-    return sorted;
+    return row->tenant != nullptr ? row->tenant : row->model != nullptr ? row->model : row->key;
+}
+
+static int heaviest_first(const void *first, const void *second)
+{
+    const struct gv_report_usage_sum *a = first, *b = second;
+    int order = highest_first(tokens_of(&a->spending), tokens_of(&b->spending));
+    return order != 0 ? order : gv_text_compare_natural(name_of(a), name_of(b));
 }
 
 /* Each node tells the limits of the whole cluster. The one that knows of most tokens is believed.
  */
-static void add_providers_of_node(json_t *sums, const json_t *answer)
+static void add_account(struct usage *usage, const struct gv_report_provider_usage *account)
 {
-    size_t at;
-    json_t *row;
-    json_array_foreach(json_object_get(answer, "providers"), at, row)
-    {
-        json_t *sum = add_counts(sums, row, "provider");
-        if (number_of(row, "tokens_today") >= number_of(sum, "tokens_today")) {
-            json_object_update(sum, row);
+    struct gv_report_provider_usage *known =
+        GV_REPORT_FIND(usage->accounts, provider, account->provider);
+    if (known == nullptr) {
+        GV_REPORT_APPEND(scratch, &usage->accounts, account);
+        GV_REPORT_APPEND(scratch, &usage->sums.providers,
+                         &(struct gv_report_usage_sum){.provider = account->provider});
+    } else if (account->tokens_today > known->tokens_today) {
+        *known = *account;
+    }
+}
+
+static void add_model(struct gv_report_usage_sums *sums, const struct gv_report_model_usage *used,
+                      bool is_one)
+{
+    struct gv_report_usage_sum model = {.spending = used->spending,
+                                        .idle_s = gv_known_count(used->idle_s)};
+    if (used->provider != nullptr) {
+        const struct gv_report_usage_sum provider = {.provider = used->provider,
+                                                     .spending = used->spending};
+        GV_REPORT_APPEND(scratch, &sums->providers, &provider);
+        model.provider_tokens = gv_known_count(tokens_of(&used->spending));
+    }
+    struct gv_report_usage_sum tenant = model;
+    tenant.tenant = used->tenant;
+    tenant.limit = used->limit;
+    GV_REPORT_APPEND(scratch, &sums->tenants, &tenant);
+    if (is_one) {
+        model.model = used->model;
+        GV_REPORT_APPEND(scratch, &sums->models, &model);
+    }
+}
+
+/* With `is_one`, the nodes were asked for one tenant. */
+static struct usage add_up(const struct answers *answers, bool is_one)
+{
+    struct usage usage = {};
+    struct gv_report_usage_sums *sums = &usage.sums;
+    /* Nodes may differ in what is left of a limit. That of the last node is shown. */
+    for (size_t i = answers->count; i > 0; i--) {
+        const struct gv_report_usage own = DECODE(usage, answers->items[i - 1].json);
+        GV_EACH (account, own.providers) {
+            add_account(&usage, account);
+        }
+        GV_EACH (used, own.models) {
+            add_model(sums, used, is_one);
+        }
+        GV_EACH (used, own.keys) {
+            const struct gv_report_usage_sum key = {.key = used->key,
+                                                    .spending = used->spending,
+                                                    .idle_s = gv_known_count(used->idle_s)};
+            GV_REPORT_APPEND(scratch, &sums->keys, &key);
         }
     }
-    json_array_foreach(json_object_get(answer, "models"), at, row)
-    {
-        if (json_object_get(row, "provider") != NULL) {
-            (void)add_counts(sums, row, "provider");
+    *sums = GV_REPORT_JOIN(scratch, usage_sums, sums);
+    sums->models.is_known = sums->keys.is_known = is_one;
+    GV_REPORT_SORT(&sums->tenants, heaviest_first);
+    GV_REPORT_SORT(&sums->models, heaviest_first);
+    GV_REPORT_SORT(&sums->keys, heaviest_first);
+    return usage;
+}
+
+/* ---- printing ---- */
+
+/* The row of a provider also has all members of its account. */
+static json_t *encode(const struct usage *usage)
+{
+    json_t *json = GV_REPORT_ENCODE(scratch, usage_sums, &usage->sums);
+    for (size_t i = 0; i < usage->sums.providers.count; i++) {
+        const struct gv_report_provider_usage *account =
+            GV_REPORT_FIND(usage->accounts, provider, usage->sums.providers.items[i].provider);
+        if (account != nullptr) {
+            json_object_update(json_array_get(MEMBER(json, usage_sums, providers), i),
+                               account->source_json);
         }
     }
+    return json;
 }
 
-/* A new array with a row for each provider. */
-static json_t *add_up_providers(const struct answers *answers)
-{
-    json_t *sums = json_object();
-    json_t *rows = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        add_providers_of_node(sums, answers->items[i].json);
-    }
-    const char *name;
-    json_t *row;
-    json_object_foreach(sums, name, row)
-    {
-        json_array_append(rows, row);
-    }
-    json_decref(sums);
-    return rows;
-}
-
-static void add_optional_cell(struct table *table, const json_t *row, const char *member)
-{
-    if (json_object_get(row, member) != NULL) {
-        table_number(table, number_of(row, member));
-    } else {
-        table_text(table, "-");
-    }
-}
-
-static void print_providers(const json_t *rows)
+static void print_providers(const struct usage *usage)
 {
     static const char *const names[] = {"PROVIDER",   "#REQUESTS",  "#PROMPT", "#CACHED",
                                         "#OUTPUT",    "#LIMIT/MIN", "#LEFT",   "#TODAY",
                                         "#LIMIT/DAY", NULL};
-    static const char *const members[] = {"requests",      "prompt_tokens",    "cached_tokens",
-                                          "output_tokens", "token_limit",      "tokens_left",
-                                          "tokens_today",  "daily_token_limit"};
     struct table table;
-    size_t at;
-    json_t *row;
     table_init(&table, names);
-    json_array_foreach(rows, at, row)
-    {
-        table_text(&table, text_of(row, "provider"));
-        for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
-            add_optional_cell(&table, row, members[i]);
-        }
+    GV_EACH (row, usage->sums.providers) {
+        const struct gv_report_provider_usage *account =
+            GV_REPORT_FIND(usage->accounts, provider, row->provider);
+        table_text(&table, row->provider);
+        table_number(&table, row->spending.requests);
+        table_number(&table, row->spending.prompt_tokens);
+        table_number(&table, row->spending.cached_tokens);
+        table_number(&table, row->spending.output_tokens);
+        CELL_ADD(&table, provider_usage, account, token_limit);
+        CELL_ADD(&table, provider_usage, account, tokens_left);
+        CELL_ADD(&table, provider_usage, account, tokens_today);
+        CELL_ADD(&table, provider_usage, account, daily_token_limit);
     }
     fputs("\n", stdout);
     table_print(&table, true);
     table_deinit(&table);
 }
 
-/* A member of the result, and its table. */
-struct list {
-    const char *member, *source, *column, *title;
-};
-
-static const struct list lists[] = {{"tenants", "models", "tenant", "TENANT"},
-                                    {"models", "models", "model", "MODEL"},
-                                    {"keys", "keys", "key", "KEY"}};
-#define LIST_COUNT (sizeof lists / sizeof lists[0])
-
-static void fill_table(struct table *table, const struct list *list, const json_t *rows,
-                       bool has_providers)
+static void fill_table(struct table *table, const char *title,
+                       const struct gv_report_usage_sums *sums,
+                       const struct gv_report_usage_sum_list *rows)
 {
     static const char *const optional[] = {"ESTIMATED", "CACHED", "LEFT", NULL};
-    bool has_limits = list == &lists[0];
-    const char *const names[] = {list->title,  "#REQUESTS",
+    bool has_limits = rows == &sums->tenants;
+    bool has_providers = sums->providers.count > 0;
+    const char *const names[] = {title,        "#REQUESTS",
                                  "#LIMITED",   "#PROMPT",
                                  "#CACHED",    "#OUTPUT",
                                  "#ESTIMATED", "#TOKENS/MIN",
                                  "#IDLE",      has_limits ? "#LIMIT/MIN" : NULL,
                                  "#LEFT",      has_providers ? "#PROVIDERS" : NULL,
                                  NULL};
-    size_t at;
-    json_t *row;
     table_init(table, names);
     table->optional = optional;
-    json_array_foreach(rows, at, row)
-    {
-        table_text(table, text_of(row, list->column));
-        for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
-            table_number(table, number_of(row, counts[i]));
-        }
-        table_age(table, number_of(row, "idle_s"));
+    GV_EACH (row, *rows) {
+        table_text(table, name_of(row));
+        table_number(table, row->spending.requests);
+        table_number(table, row->spending.limited);
+        table_number(table, row->spending.prompt_tokens);
+        table_number(table, row->spending.cached_tokens);
+        table_number(table, row->spending.output_tokens);
+        table_number(table, row->spending.estimated_tokens);
+        table_number(table, row->spending.tokens_per_min);
+        table_age(table, row->idle_s.value);
         if (has_limits) {
-            add_optional_cell(table, row, "token_limit");
-            add_optional_cell(table, row, "tokens_left");
+            CELL_ADD(table, token_limit, &row->limit, token_limit);
+            CELL_ADD(table, token_limit, &row->limit, tokens_left);
         }
         if (has_limits && has_providers) {
-            table_number(table, number_of(row, "provider_tokens"));
+            table_number(table, row->provider_tokens.value);
         }
     }
 }
 
+static void print_whole(const struct context *context, const char *title,
+                        const struct gv_report_usage_sums *sums,
+                        const struct gv_report_usage_sum_list *rows)
+{
+    struct table table;
+    fill_table(&table, title, sums, rows);
+    table_print(&table, context->headers);
+    table_deinit(&table);
+    putchar('\n');
+}
+
 /* This goes to stderr, so that no script takes it for a row. */
-static void print_unreported(const json_t *tenants)
+static void print_unreported(const struct gv_report_usage_sum_list *tenants)
 {
     uint64_t tokens = 0;
-    for (size_t i = 0; i < json_array_size(tenants); i++) {
-        tokens += number_of(json_array_get(tenants, i), "unreported_tokens");
+    GV_EACH (tenant, *tenants) {
+        tokens += tenant->spending.unreported_tokens;
     }
     if (tokens > 0) {
         print_error("CACHED is a lower bound: engines did not report the hits of %" PRIu64
@@ -232,38 +208,34 @@ static void print_unreported(const json_t *tenants)
 /* The selection is of the last table: the tenants, or the keys of one. */
 static enum outcome show(const struct context *context, const struct answers *answers)
 {
-    size_t count = context->arg_count > 0 ? LIST_COUNT : 1;
-    struct table tables[LIST_COUNT];
-    json_t *providers = add_up_providers(answers);
-    bool has_providers = json_array_size(providers) > 0;
-    json_t *sums = json_pack("{s:o}", "providers", providers);
-    json_t *rows = NULL;
-    for (size_t i = 0; i < count; i++) {
-        rows = add_up(answers, lists[i].source, lists[i].column);
-        json_object_set_new(sums, lists[i].member, rows);
-        fill_table(&tables[i], &lists[i], rows, has_providers);
-    }
-    bool is_good = selection_apply(&context->selection, &tables[count - 1], rows);
+    bool is_one = context->arg_count > 0;
+    const struct usage usage = add_up(answers, is_one);
+    const struct gv_report_usage_sums *sums = &usage.sums;
+    json_t *json = gv_report_keep(scratch, encode(&usage));
+    struct table table;
+    fill_table(&table, is_one ? "KEY" : "TENANT", sums, is_one ? &sums->keys : &sums->tenants);
+    bool is_good = selection_apply(&context->selection, &table,
+                                   is_one ? MEMBER(json, usage_sums, keys)
+                                          : MEMBER(json, usage_sums, tenants));
     if (is_good && context->json) {
-        print_verdict_json(answers, json_incref(sums));
+        print_verdict_json(answers, json_incref(json));
     } else if (is_good) {
-        for (size_t i = 0; i < count; i++) {
-            fputs(i > 0 ? "\n" : "", stdout);
-            table_print(&tables[i], context->headers);
+        if (is_one) {
+            print_whole(context, "TENANT", sums, &sums->tenants);
+            print_whole(context, "MODEL", sums, &sums->models);
         }
-        if (has_providers && context->headers) { /* a script would take its rows for tenants */
-            print_providers(providers);
+        table_print(&table, context->headers);
+        if (sums->providers.count > 0 &&
+            context->headers) { /* a script would take its rows for tenants */
+            print_providers(&usage);
         }
         if (context->headers) {
-            print_unreported(json_object_get(sums, "tenants"));
+            print_unreported(&DECODE(usage_sums, json).tenants); /* only the selected ones */
         }
         print_verdict_line(answers, "%susage at %zu nodes, since each was started",
                            answers->silent > 0 ? "PARTIAL: " : "", answers->answered);
     }
-    for (size_t i = 0; i < count; i++) {
-        table_deinit(&tables[i]);
-    }
-    json_decref(sums);
+    table_deinit(&table);
     return is_good ? answers_outcome(answers, true) : OUTCOME_USAGE;
 }
 

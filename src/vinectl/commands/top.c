@@ -94,28 +94,31 @@ static int by_urgency(const void *first, const void *second)
     return order != 0 ? order : strcmp(a->url, b->url);
 }
 
-/* The number of `workers` in each state. A new reference. */
-static json_t *count_states(const struct gv_report_worker_list *workers)
+/* The number of `workers` in each state, of which there are only a few. */
+static struct gv_report_named_count_list count_states(const struct gv_report_worker_list *workers)
 {
-    json_t *counts = json_object();
+    struct gv_report_named_count_list counts = {};
     GV_EACH (worker, *workers) {
-        json_object_set_new(counts, worker->state,
-                            json_integer((json_int_t)number_of(counts, worker->state) + 1));
+        struct gv_report_named_count *known = GV_REPORT_FIND(counts, name, worker->state);
+        if (known != nullptr) {
+            known->count += 1;
+        } else {
+            GV_REPORT_APPEND(scratch, &counts, (&(struct gv_report_named_count){worker->state, 1}));
+        }
     }
     return counts;
 }
 
 static void print_group(const struct context *context, struct gv_report_group *group)
 {
-    if (group->workers.count > 0) {
-        qsort(group->workers.items, group->workers.count, sizeof *group->workers.items, by_urgency);
-    }
-    json_t *counts = count_states(&group->workers);
+    GV_REPORT_SORT(&group->workers, by_urgency);
+    const struct gv_report_named_count_list counts = count_states(&group->workers);
+    uint64_t all_ready = gv_report_count_of(&counts, "ready");
     char part[80] = "";
-    if (!context->wide && number_of(counts, "ready") > READY_ROWS) {
+    if (!context->wide && all_ready > READY_ROWS) {
         snprintf(part, sizeof part,
                  ": the %d busiest of %" PRIu64 " ready workers; -o wide lists all", READY_ROWS,
-                 number_of(counts, "ready"));
+                 all_ready);
     }
     struct table table;
     size_t ready_count = 0;
@@ -125,8 +128,9 @@ static void print_group(const struct context *context, struct gv_report_group *g
         if (worker->engine != nullptr && worker->engine->stale) {
             worker->engine = nullptr;
         }
-        if (context->wide || (is_ready(worker) ? ready_count <= READY_ROWS
-                                               : number_of(counts, worker->state) <= FAULT_ROWS)) {
+        if (context->wide ||
+            (is_ready(worker) ? ready_count <= READY_ROWS
+                              : gv_report_count_of(&counts, worker->state) <= FAULT_ROWS)) {
             COLUMNS_ADD(&table, worker, worker);
         }
     }
@@ -134,7 +138,6 @@ static void print_group(const struct context *context, struct gv_report_group *g
         print_line(stdout, "%s, %s pool%s",
                    group->model[0] != '\0' ? group->model : "Model not known", group->pool, part);
     }
-    json_decref(counts);
     overview_print_table(context, &table);
 }
 
