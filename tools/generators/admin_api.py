@@ -35,7 +35,6 @@ SCHEMAS = {
     **workers.SCHEMAS,
     **requests.SCHEMAS,
     **reports.SCHEMAS,
-    **sessions.SCHEMAS,
 }
 
 INTRODUCTION = """\

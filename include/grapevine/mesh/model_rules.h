@@ -11,6 +11,7 @@
 #define GV_MESH_MODEL_RULES_H
 
 #include "grapevine/config/config.h"
+#include "grapevine/report/report.h"
 #include "grapevine/routing/names/names.h"
 
 #include <jansson.h>
@@ -21,12 +22,9 @@ struct gv_mesh;
 GV_MUST_USE enum gv_err gv_mesh_set_option_rules(struct gv_mesh *mesh,
                                                  const struct gv_config *config);
 
-/**
- * A new array of the rules in force, by name. Each has its "source", "option" or "setting"; a
- * setting has "origin" and "version_ms"; one with a circle has a "fault", and one that needs a
- * name that nothing serves has an "unknown_target".
- */
-json_t *gv_mesh_model_rules(struct gv_mesh *mesh);
+/** The rules in force, by name. They lie in `memory`. */
+struct gv_report_model_rule_list gv_mesh_model_rules(struct gv_mesh *mesh,
+                                                     struct gv_report_memory *memory);
 
 /**
  * Change the members of a rule that `edit` has, or with "unset": true remove the setting. With

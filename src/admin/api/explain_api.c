@@ -13,161 +13,154 @@
 #include "grapevine/proxy/explain.h"
 #include "grapevine/proxy/sender.h"
 
-#include <stdio.h>
-
 static const char *url_of(const struct gv_explain *explain, uint32_t index)
 {
     const struct gv_worker *worker = gv_registry_find_index(explain->view, index);
     return worker != NULL ? worker->url : "?";
 }
 
-/* Add the number of the rank that has this index, if one has. */
-static void add_rank(json_t *json, const struct gv_explain *explain, uint32_t index)
+/* The number of the rank that has this index, if one has. */
+static struct gv_maybe_count rank_of(const struct gv_explain *explain, uint32_t index)
 {
     const struct gv_worker *rank = gv_registry_find_rank(explain->view, index);
-    if (rank != NULL) {
-        json_object_set_new(json, "dp_rank", json_integer(rank->rank));
-    }
+    return rank != nullptr ? gv_known_count(rank->rank) : (struct gv_maybe_count){};
 }
 
-static json_t *why_json(const struct gv_explain_leg *leg, const struct gv_passed_over *passed)
+static const char *why_passed_over(struct gv_report_memory *memory,
+                                   const struct gv_explain_leg *leg,
+                                   const struct gv_passed_over *passed)
 {
     const struct gv_worker *worker = passed->worker;
     switch (passed->reason) {
     case GV_PASS_STATE:
-        return json_sprintf("%s%s%s", gv_worker_state_name(worker->state),
-                            worker->reason[0] != '\0' ? ": " : "", worker->reason);
+        return gv_report_print(memory, "%s%s%s", gv_worker_state_name(worker->state),
+                               worker->reason[0] != '\0' ? ": " : "", worker->reason);
     case GV_PASS_BREAKER:
-        return json_string("its circuit breaker admits no request");
+        return "its circuit breaker admits no request";
     case GV_PASS_MODEL:
-        return json_string("it lists no models, and other workers list this one");
+        return "it lists no models, and other workers list this one";
     case GV_PASS_CONTEXT:
-        return json_sprintf("its context has %u tokens, and the request may need %llu",
-                            (unsigned)worker->context_tokens,
-                            (unsigned long long)leg->context_tokens);
+        return gv_report_print(memory, "its context has %u tokens, and the request may need %llu",
+                               (unsigned)worker->context_tokens,
+                               (unsigned long long)leg->context_tokens);
     case GV_PASS_ADAPTER:
-        return json_string("it does not list the LoRA adapter");
+        return "it does not list the LoRA adapter";
     case GV_PASS_PARTNER:
-        return json_string("KV transfers between it and engines like the pair's other worker fail");
+        return "KV transfers between it and engines like the pair's other worker fail";
     case GV_PASS_HOLDER:
-        return json_string("another engine has the stored response");
+        return "another engine has the stored response";
     }
-    return NULL;
+    return "";
 }
 
-static json_t *passed_over_json(const struct gv_explain_leg *leg)
+static struct gv_report_candidate describe_candidate(struct gv_report_memory *memory,
+                                                     const struct gv_load_table *load,
+                                                     const struct gv_explain *explain,
+                                                     const struct gv_candidate *candidate,
+                                                     uint64_t prompt_bytes)
 {
-    json_t *all = json_array();
-    for (uint32_t i = 0; i < leg->passed_count; i++) {
-        json_array_append_new(all, json_pack("{s:s, s:o}", "worker", leg->passed[i].worker->url,
-                                             "why", why_json(leg, &leg->passed[i])));
+    struct gv_report_candidate out = {.worker = url_of(explain, candidate->worker),
+                                      .depth = candidate->depth,
+                                      .load = candidate->load,
+                                      .score = candidate->score,
+                                      .dp_rank = rank_of(explain, candidate->worker)};
+    for (uint32_t i = 0; i < candidate->cost_count; i++) {
+        const struct gv_report_named_number cost = {gv_cost_name(i), candidate->costs[i]};
+        GV_REPORT_APPEND(memory, &out.costs, &cost);
     }
-    return all;
+    if (gv_store_of(load, candidate->worker).kind != GV_STORE_NONE) {
+        double token_bytes = gv_load_belief(load, candidate->worker).bytes_per_token;
+        double loaded = (double)candidate->loaded_bytes;
+        double computed = fmax((double)prompt_bytes - (double)candidate->held_bytes - loaded, 0);
+        out.loaded_tokens = gv_known_count((uint64_t)llround(loaded / token_bytes));
+        out.computed_tokens = gv_known_count((uint64_t)llround(computed / token_bytes));
+    }
+    return out;
 }
 
-static void add_tokens(json_t *json, const struct gv_load_table *load,
-                       const struct gv_candidate *candidate, uint64_t prompt_bytes)
-{
-    if (gv_store_of(load, candidate->worker).kind == GV_STORE_NONE) {
-        return;
-    }
-    double token_bytes = gv_load_belief(load, candidate->worker).bytes_per_token;
-    double loaded = (double)candidate->loaded_bytes;
-    double computed = fmax((double)prompt_bytes - (double)candidate->held_bytes - loaded, 0);
-    json_object_set_new(json, "loaded_tokens", json_integer(llround(loaded / token_bytes)));
-    json_object_set_new(json, "computed_tokens", json_integer(llround(computed / token_bytes)));
-}
-
-static json_t *leg_json(const struct gv_admin_parts *parts, const struct gv_explain *explain,
-                        const struct gv_explain_leg *leg)
+static struct gv_report_leg describe_leg(struct gv_report_memory *memory,
+                                         const struct gv_load_table *load,
+                                         const struct gv_explain *explain,
+                                         const struct gv_explain_leg *leg)
 {
     const struct gv_decision *decision = &leg->decision;
-    json_t *candidates = json_array();
-    for (uint32_t i = 0; i < decision->candidate_count; i++) {
-        const struct gv_candidate *candidate = &decision->candidates[i];
-        json_t *costs = json_object();
-        for (uint32_t cost = 0; cost < candidate->cost_count; cost++) {
-            json_object_set_new(costs, gv_cost_name(cost), json_real(candidate->costs[cost]));
-        }
-        json_array_append_new(candidates,
-                              json_pack("{s:s, s:i, s:i, s:f, s:o}", "worker",
-                                        url_of(explain, candidate->worker), "depth",
-                                        (int)candidate->depth, "load", (int)candidate->load,
-                                        "score", candidate->score, "costs", costs));
-        add_tokens(json_array_get(candidates, i), parts->shared->load, candidate,
-                   leg->prompt_bytes);
-        add_rank(json_array_get(candidates, i), explain, candidate->worker);
-    }
-    json_t *json = json_pack(
-        "{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
-        gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
-        decision->policy != NULL ? decision->policy : "", "rule", gv_rule_name(decision->rule),
-        "why", gv_rule_meaning(decision->rule), "depth", (int)decision->depth, "blocks",
-        (int)decision->block_count, "load", (int)gv_decision_worker_load(decision), "eligible",
-        (int)decision->eligible_count, "panic", leg->panics, "candidates", candidates,
-        "passed_over", passed_over_json(leg));
+    struct gv_report_leg out = {.pool = gv_pool_name(leg->pool),
+                                .key = leg->key,
+                                .worker = leg->worker,
+                                .policy = decision->policy,
+                                .rule = gv_rule_name(decision->rule),
+                                .why = gv_rule_meaning(decision->rule),
+                                .depth = decision->depth,
+                                .blocks = decision->block_count,
+                                .load = gv_decision_worker_load(decision),
+                                .eligible = decision->eligible_count,
+                                .panic = leg->panics};
     if (leg->worker[0] != '\0') {
-        add_rank(json, explain, decision->worker);
+        out.dp_rank = rank_of(explain, decision->worker);
     }
-    return json;
+    for (uint32_t i = 0; i < decision->candidate_count; i++) {
+        const struct gv_report_candidate candidate =
+            describe_candidate(memory, load, explain, &decision->candidates[i], leg->prompt_bytes);
+        GV_REPORT_APPEND(memory, &out.candidates, &candidate);
+    }
+    for (uint32_t i = 0; i < leg->passed_count; i++) {
+        const struct gv_report_passed_over passed = {
+            .worker = leg->passed[i].worker->url,
+            .why = why_passed_over(memory, leg, &leg->passed[i])};
+        GV_REPORT_APPEND(memory, &out.passed_over, &passed);
+    }
+    return out;
 }
 
-static json_t *wait_json(const struct gv_explain_wait *wait)
+static struct gv_report_expected_wait describe_wait(const struct gv_explain_wait *wait)
 {
     bool waits = wait->reason != NULL;
-    return json_pack(
-        "{s:b, s:s, s:s, s:s, s:I, s:I, s:I, s:I}", "waits", waits, "reason",
-        waits ? wait->reason : "", "why", waits ? wait->meaning : "", "class",
-        gv_priority_name(wait->priority), "ahead", (json_int_t)(waits ? wait->ahead_count : 0),
-        "longest_wait_ms", (json_int_t)wait->longest_ms, "expected_wait_ms",
-        (json_int_t)(waits ? wait->expected_ms : 0), "ttft_target_ms", (json_int_t)wait->target_ms);
+    return (struct gv_report_expected_wait){.waits = waits,
+                                            .reason = wait->reason,
+                                            .why = waits ? wait->meaning : "",
+                                            .class = gv_priority_name(wait->priority),
+                                            .ahead = waits ? wait->ahead_count : 0,
+                                            .longest_wait_ms = wait->longest_ms,
+                                            .expected_wait_ms = waits ? wait->expected_ms : 0,
+                                            .ttft_target_ms = wait->target_ms};
 }
 
-/* NULL unless the model has both regular workers and pairs. */
-static json_t *side_json(const struct gv_explain *explain)
+static void respond(const struct gv_proxy_shared *shared, const struct gv_explain *explain,
+                    struct gv_response *response)
 {
-    if (explain->side_reason == GV_SIDE_NONE) {
-        return NULL;
-    }
-    return json_pack("{s:s, s:s, s:s}", "name",
-                     explain->legs[0].pool == GV_POOL_REGULAR ? "regular" : "paired", "reason",
-                     gv_side_reason_name(explain->side_reason), "why",
-                     gv_side_reason_meaning(explain->side_reason));
-}
-
-static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_explain *explain)
-{
-    json_t *legs = json_array();
-    char worker[2 * GV_WORKER_URL_MAX + 4] = "";
-    for (uint32_t i = 0; i < explain->leg_count; i++) {
-        json_array_append_new(legs, leg_json(parts, explain, &explain->legs[i]));
-    }
-    if (explain->leg_count == 1) {
-        snprintf(worker, sizeof worker, "%s", explain->legs[0].worker);
-    } else if (explain->leg_count == 2) {
-        snprintf(worker, sizeof worker, "%s + %s", explain->legs[0].worker,
-                 explain->legs[1].worker);
-    }
-    bool good = explain->problem == GV_PROBLEM_NONE;
-    json_t *resolution =
-        explain->asked_model[0] == '\0'
-            ? NULL
-            : json_pack("{s:s, s:s, s:b, s:s, s:s}", "name", explain->asked_model, "preferred",
-                        explain->preferred_model, "fallback", explain->is_fallback, "reason",
-                        gv_fallback_reason_name(explain->fallback_reason), "why",
-                        gv_fallback_reason_meaning(explain->fallback_reason));
+    struct gv_report_memory *memory = &response->memory;
+    const struct gv_explain_leg *legs = explain->legs;
     char id[GV_SESSION_ID_BYTES];
-    json_t *session =
-        explain->session.id == 0
-            ? NULL
-            : json_pack("{s:s, s:I}", "id", gv_session_id_format(explain->session.id, id), "turns",
-                        (json_int_t)explain->session.turns);
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o*, s:o*, s:o*}", "node",
-                     parts->shared->node_name, "model", explain->model, "worker", worker, "problem",
-                     good ? "" : gv_problem_code(explain->problem), "detail",
-                     good ? "" : explain->detail, "prefill_skipped", gv_skip_name(explain->skip),
-                     "legs", legs, "queue", wait_json(&explain->wait), "resolution", resolution,
-                     "session", session, "side", side_json(explain));
+    const struct gv_report_explained_session session = {
+        .id = gv_session_id_format(explain->session.id, id), .turns = explain->session.turns};
+    const struct gv_report_resolution resolution = {
+        .name = explain->asked_model,
+        .preferred = explain->preferred_model,
+        .fallback = explain->is_fallback,
+        .reason = gv_fallback_reason_name(explain->fallback_reason),
+        .why = gv_fallback_reason_meaning(explain->fallback_reason)};
+    const struct gv_report_chosen_side side = {.name = legs[0].pool == GV_POOL_REGULAR ? "regular"
+                                                                                       : "paired",
+                                               .reason = gv_side_reason_name(explain->side_reason),
+                                               .why = gv_side_reason_meaning(explain->side_reason)};
+    bool good = explain->problem == GV_PROBLEM_NONE;
+    struct gv_report_explanation out = {
+        .node = shared->node_name,
+        .model = explain->model,
+        .problem = good ? "" : gv_problem_code(explain->problem),
+        .detail = good ? "" : explain->detail,
+        .prefill_skipped = gv_skip_name(explain->skip),
+        .queue = describe_wait(&explain->wait),
+        .resolution = explain->asked_model[0] != '\0' ? &resolution : nullptr,
+        .session = explain->session.id != 0 ? &session : nullptr,
+        .side = explain->side_reason != GV_SIDE_NONE ? &side : nullptr};
+    for (uint32_t i = 0; i < explain->leg_count; i++) {
+        const struct gv_report_leg leg = describe_leg(memory, shared->load, explain, &legs[i]);
+        GV_REPORT_APPEND(memory, &out.legs, &leg);
+        out.worker =
+            i == 0 ? leg.worker : gv_report_print(memory, "%s + %s", out.worker, leg.worker);
+    }
+    GV_RESPOND(response, 200, explanation, &out);
 }
 
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
@@ -223,6 +216,6 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return;
     }
-    gv_response_json(response, 200, explain_json(parts, &explain));
+    respond(parts->shared, &explain, response);
     gv_explain_deinit(&explain);
 }

@@ -40,10 +40,15 @@ void gv_info_api_readiness(const struct gv_admin_parts *parts,
     }
 }
 
-static json_t *bare_model(const char *id, const char *owner)
+/* `context_tokens` is 0 if it is not known. */
+static json_t *bare_model(const char *id, const char *owner, uint32_t context_tokens)
 {
-    return json_pack("{s:s, s:s, s:i, s:s}", "id", id, "object", "model", "created", 0, "owned_by",
-                     owner);
+    const struct gv_report_bare_model model = {
+        .id = id,
+        .object = "model",
+        .owned_by = owner,
+        .max_model_len = {context_tokens, context_tokens > 0}};
+    return GV_REPORT_ENCODE(nullptr, bare_model, &model);
 }
 
 /* As the engine describes the model, or the little that the registry knows. */
@@ -56,7 +61,7 @@ static json_t *make_model(const struct gv_admin_parts *parts, const struct gv_wo
         json_object_set_new(model, "id", json_string(id)); /* clients need it, whatever it is */
     }
     return model != NULL ? model
-                         : bare_model(id, worker->runtime[0] ? worker->runtime : "grapevine");
+                         : bare_model(id, worker->runtime[0] ? worker->runtime : "grapevine", 0);
 }
 
 /* The longest context of the workers of `model`; 0: unknown. Many rules lead to the same models, so
@@ -117,17 +122,13 @@ static bool offer(const struct gv_registry_view *view, const struct gv_allowlist
 
 static json_t *provider_model(const struct gv_provider_model *provided)
 {
-    json_t *model = bare_model(provided->name, provided->provider->name);
-    if (provided->worker.context_tokens > 0) {
-        json_object_set_new(model, "max_model_len", json_integer(provided->worker.context_tokens));
-    }
-    return model;
+    return bare_model(provided->name, provided->provider->name, provided->worker.context_tokens);
 }
 
 static void add_bare_model(json_t *by_name, const char *id)
 {
     if (json_object_get(by_name, id) == NULL) {
-        json_object_set_new(by_name, id, bare_model(id, "grapevine"));
+        json_object_set_new(by_name, id, bare_model(id, "grapevine", 0));
     }
 }
 
@@ -170,25 +171,23 @@ void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admi
     struct gv_allowlist list = gv_auth_allowlist(parts, request);
     struct gv_registry *registry = parts->shared->registry;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
-    json_t *by_name = collect_models(parts, view);
-    bool knows_models = json_object_size(by_name) > 0;
+    json_t *by_name = gv_report_keep(&response->memory, collect_models(parts, view));
     json_t *contexts = json_object();
-    json_t *models = json_array();
+    struct gv_report_model_entries models = {.object = "list"};
     for (void *at = json_object_iter(by_name); at != NULL;
          at = json_object_iter_next(by_name, at)) {
-        if (offer(view, &list, json_object_iter_key(at), json_object_iter_value(at), contexts)) {
-            json_array_append(models, json_object_iter_value(at));
+        const struct gv_report_model_entry entry = {json_object_iter_value(at)};
+        if (offer(view, &list, json_object_iter_key(at), entry.json, contexts)) {
+            GV_REPORT_APPEND(&response->memory, &models.data, &entry);
         }
     }
     gv_registry_release(registry, view);
     json_decref(contexts);
-    json_decref(by_name);
-    if (!knows_models) {
-        json_decref(models);
+    if (json_object_size(by_name) == 0) {
         gv_response_problem(response, GV_PROBLEM_NO_MODELS, "%s", "");
         return;
     }
-    gv_response_json(response, 200, json_pack("{s:s, s:o}", "object", "list", "data", models));
+    GV_RESPOND(response, 200, model_entries, &models);
 }
 
 /* Copy the rest of a path, which may be percent-encoded. false: no model can have that name. */
@@ -234,13 +233,13 @@ static json_t *find_model(const struct gv_admin_parts *parts, const struct gv_re
     const struct gv_config_list *known = &parts->shared->config->known_models;
     for (size_t i = 0; i < known->count && model == NULL; i++) {
         if (strcmp(name, known->items[i]) == 0) {
-            model = bare_model(name, "grapevine");
+            model = bare_model(name, "grapevine", 0);
         }
     }
     const struct gv_name_rule *rule = find_rule(view, name);
     if (rule != NULL && model == NULL &&
         (rule->target_count > 0 || !gv_name_is_pattern(rule->name))) {
-        model = bare_model(name, "grapevine");
+        model = bare_model(name, "grapevine", 0);
     }
     /* Ollama also describes "tiny:latest" as "tiny", under the name that was asked for. */
     const char *listed =
@@ -280,18 +279,20 @@ void gv_info_api_model(const struct gv_admin_parts *parts, const struct gv_admin
 void gv_info_api_model_info(const struct gv_worker *worker, struct gv_response *response)
 {
     const char *model = gv_worker_first_model(worker);
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:s, s:b}", "model_path", model, "served_model_name", model,
-                               "is_generation", 1));
+    const struct gv_report_bare_model_info info = {
+        .model_path = model, .served_model_name = model, .is_generation = true};
+    GV_RESPOND(response, 200, bare_model_info, &info);
 }
 
 void gv_info_api_server_info(const struct gv_worker *worker, struct gv_response *response)
 {
     const char *model = gv_worker_first_model(worker);
     static const char *const modes[GV_POOL_COUNT] = {"null", "prefill", "decode"};
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:s, s:s, s:s, s:I}", "served_model_name", model,
-                               "model_path", model, "runtime", worker->runtime,
-                               "disaggregation_mode", modes[worker->pool], "max_total_num_tokens",
-                               (json_int_t)worker->capacity_tokens));
+    const struct gv_report_bare_server_info info = {.served_model_name = model,
+                                                    .model_path = model,
+                                                    .runtime = worker->runtime,
+                                                    .disaggregation_mode = modes[worker->pool],
+                                                    .max_total_num_tokens =
+                                                        worker->capacity_tokens};
+    GV_RESPOND(response, 200, bare_server_info, &info);
 }

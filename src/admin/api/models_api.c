@@ -13,52 +13,44 @@
 #include "grapevine/routing/workers/departed_models.h"
 
 /* The sum over the pools in which the model is measured. */
-static void add_need(const struct gv_demand *demand, const char *model, json_t *json)
+static void add_need(struct gv_report_memory *memory, const struct gv_demand *demand,
+                     struct gv_report_known_model *model)
 {
-    json_int_t sum = 0;
+    struct gv_report_model_supply *supply = &model->supply;
     for (unsigned pool = 0; pool < GV_POOL_COUNT; pool++) {
         const struct gv_need *need =
-            gv_demand_find(demand, (enum gv_pool)pool, gv_slice_text(model));
+            gv_demand_find(demand, (enum gv_pool)pool, gv_slice_text(model->name));
         if (need != NULL) {
-            sum += need->engines;
-            json_object_set_new(json, "engines_needed", json_integer(sum));
+            supply->engines_needed = gv_known_count(supply->engines_needed.value + need->engines);
         }
     }
     struct gv_report_ttft_estimate estimate;
-    if (gv_targets_estimate(demand, model, &estimate)) {
-        json_object_set_new(json, "ttft_estimate",
-                            GV_REPORT_ENCODE(nullptr, ttft_estimate, &estimate));
+    if (gv_targets_estimate(demand, model->name, &estimate)) {
+        supply->ttft_estimate = GV_REPORT_COPY(memory, &estimate);
     }
 }
 
-/* By the name of each known model: its workers, the ready ones, and the engines that it needs. */
-static json_t *models_json(const struct gv_admin_parts *parts)
+/* An item for each model of each worker, and for each model that has lost its workers. */
+static struct gv_report_known_model_list list_models(struct gv_report_memory *memory,
+                                                     struct gv_registry *registry,
+                                                     const struct gv_registry_view *view)
 {
-    struct gv_registry *registry = parts->shared->registry;
-    json_t *models = json_object();
-    const struct gv_registry_view *view = gv_registry_acquire(registry);
+    struct gv_report_known_model_list models = {};
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         for (uint32_t j = 0; j < worker->model_count; j++) {
-            const json_t *old = json_object_get(models, worker->models[j]);
-            json_int_t count = json_integer_value(json_object_get(old, "workers"));
-            json_int_t ready = json_integer_value(json_object_get(old, "ready"));
-            json_object_set_new(models, worker->models[j],
-                                json_pack("{s:I, s:I}", "workers", count + 1, "ready",
-                                          ready + (worker->state == GV_WORKER_READY)));
+            const struct gv_report_known_model model = {
+                .name = worker->models[j],
+                .supply = {.workers = 1, .ready = worker->state == GV_WORKER_READY}};
+            GV_REPORT_APPEND(memory, &models, &model);
         }
     }
-    gv_registry_release(registry, view);
     struct gv_departed_models *departed = gv_registry_departed_models(registry);
-    char model[GV_WORKER_MODEL_MAX];
+    char name[GV_WORKER_MODEL_MAX];
     enum gv_pool pool;
-    for (size_t at = 0; gv_departed_models_next(departed, &at, &pool, model);) {
-        if (json_object_get(models, model) == NULL) {
-            json_object_set_new(models, model, json_pack("{s:i, s:i}", "workers", 0, "ready", 0));
-        }
-    }
-    for (void *at = json_object_iter(models); at != NULL; at = json_object_iter_next(models, at)) {
-        add_need(parts->demand, json_object_iter_key(at), json_object_iter_value(at));
+    for (size_t at = 0; gv_departed_models_next(departed, &at, &pool, name);) {
+        GV_REPORT_APPEND(memory, &models,
+                         &(struct gv_report_known_model){.name = gv_report_string(memory, name)});
     }
     return models;
 }
@@ -67,9 +59,18 @@ void gv_models_api_list(const struct gv_admin_parts *parts, const struct gv_admi
                         struct gv_response *response)
 {
     (void)request;
-    gv_response_json(response, 200,
-                     json_pack("{s:s, s:o, s:o}", "node", parts->shared->node_name, "models",
-                               models_json(parts), "rules", gv_mesh_model_rules(parts->mesh)));
+    struct gv_report_memory *memory = &response->memory;
+    struct gv_registry *registry = parts->shared->registry;
+    const struct gv_registry_view *view = gv_registry_acquire(registry);
+    struct gv_report_models all = {.node = parts->shared->node_name,
+                                   .models = list_models(memory, registry, view),
+                                   .rules = gv_mesh_model_rules(parts->mesh, memory)};
+    all = GV_REPORT_JOIN(memory, models, &all);
+    GV_EACH (model, all.models) {
+        add_need(memory, parts->demand, model);
+    }
+    GV_RESPOND(response, 200, models, &all);
+    gv_registry_release(registry, view);
 }
 
 /* A misspelt member would silently leave the rule as it is. */
@@ -145,14 +146,15 @@ void gv_models_api_edit(const struct gv_admin_parts *parts, const struct gv_admi
     } else if (err != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "%s", why);
     } else {
-        const char *name = json_string_value(json_object_get(edit, "name"));
-        const char *status = json_is_true(json_object_get(edit, "unset")) ? "unset" : "set";
+        const struct gv_report_rule_change change = {
+            .name = json_string_value(json_object_get(edit, "name")),
+            .status = json_is_true(json_object_get(edit, "unset")) ? "unset" : "set",
+            .version_ms = version_ms,
+            .warning = why[0] != '\0' ? why : nullptr};
         /* Event: An operator has set or unset the rule for a model name at this node. */
-        gv_log(GV_LOG_INFO, "models.edited", GV_STR("name", name), GV_STR("status", status));
-        gv_response_json(response, 200,
-                         json_pack("{s:s, s:s, s:I, s:s*}", "name", name, "status", status,
-                                   "version_ms", (json_int_t)version_ms, "warning",
-                                   why[0] != '\0' ? why : NULL));
+        gv_log(GV_LOG_INFO, "models.edited", GV_STR("name", change.name),
+               GV_STR("status", change.status));
+        GV_RESPOND(response, 200, rule_change, &change);
     }
     json_decref(edit);
 }

@@ -195,6 +195,15 @@ void gv_model_rules_refresh(struct gv_mesh *mesh)
     gv_mutex_unlock(&rules->lock);
 }
 
+/* Of a record in the form of the file. The origin is borrowed. */
+static struct gv_shared_record read_stamp(const json_t *json)
+{
+    return (struct gv_shared_record){
+        .version_ms = (uint64_t)json_integer_value(json_object_get(json, "version_ms")),
+        .origin = gv_slice_text(gv_or_empty(json_string_value(json_object_get(json, "origin")))),
+        .deleted = json_is_true(json_object_get(json, "deleted"))};
+}
+
 static void restore(struct gv_mesh *mesh, const char *path)
 {
     json_t *whole = gv_saved_records_read(path, "models.unrestored",
@@ -202,11 +211,7 @@ static void restore(struct gv_mesh *mesh, const char *path)
     const json_t *records = json_object_get(whole, "records");
     for (size_t i = 0; i < json_array_size(records); i++) {
         const json_t *json = json_array_get(records, i);
-        const char *origin = json_string_value(json_object_get(json, "origin"));
-        struct gv_shared_record stamp = {
-            .version_ms = (uint64_t)json_integer_value(json_object_get(json, "version_ms")),
-            .origin = gv_slice_text(origin == NULL ? "" : origin),
-            .deleted = json_is_true(json_object_get(json, "deleted"))};
+        struct gv_shared_record stamp = read_stamp(json);
         struct gv_name_rule rule = {.name = json_string_value(json_object_get(json, "name"))};
         char why[GV_NAMES_WHY_BYTES] = "its name, version or origin cannot be used";
         if (rule.name == NULL || stamp.version_ms == 0 ||
@@ -431,28 +436,49 @@ enum gv_err gv_mesh_set_option_rules(struct gv_mesh *mesh, const struct gv_confi
     return err;
 }
 
-json_t *gv_mesh_model_rules(struct gv_mesh *mesh)
+/* The texts are copied, because the table may be replaced as soon as the lock is released. */
+static struct gv_report_rule_effect copy_effect(struct gv_report_memory *memory,
+                                                const struct gv_name_rule *rule)
+{
+    struct gv_report_rule_effect effect = {.name = gv_report_string(memory, rule->name),
+                                           .fallback_wait_ms = rule->fallback_wait_ms};
+    for (uint32_t i = 0; i < rule->target_count; i++) {
+        const struct gv_report_rule_target target = {
+            .model = gv_report_string(memory, rule->targets[i].name),
+            .weight = rule->targets[i].weight};
+        GV_REPORT_APPEND(memory, &effect.targets, &target);
+    }
+    for (uint32_t i = 0; i < rule->fallback_count; i++) {
+        gv_report_add_line(memory, &effect.fallbacks, gv_report_string(memory, rule->fallbacks[i]));
+    }
+    return effect;
+}
+
+struct gv_report_model_rule_list gv_mesh_model_rules(struct gv_mesh *mesh,
+                                                     struct gv_report_memory *memory)
 {
     struct gv_model_rules *rules = mesh->model_rules;
-    json_t *list = json_array();
+    struct gv_report_model_rule_list list = {};
     json_t *models = gv_rule_known_models(mesh->options.registry);
     gv_mutex_lock(&rules->lock);
     for (uint32_t i = 0; i < gv_names_count(rules->table); i++) {
         const struct gv_name_rule *rule = gv_names_get(rules->table, i);
         const json_t *setting = json_object_get(rules->settings, rule->name);
-        json_t *json = setting != NULL ? json_deep_copy(setting) : gv_rule_json(rule);
         const char *unknown = gv_rule_find_unknown(models, rules->table, rule, NULL);
         char why[GV_NAMES_WHY_BYTES];
-        json_object_del(json, "deleted");
-        json_object_set_new(json, "source", json_string(setting != NULL ? "setting" : "option"));
-        if (!gv_names_check(rules->table, rule->name, why)) {
-            json_t *text = json_string(why); /* NULL: a long way was cut within a character */
-            json_object_set_new(json, "fault", text != NULL ? text : json_string("a circle"));
+        struct gv_report_model_rule item = {
+            .effect = copy_effect(memory, rule),
+            .source = setting != nullptr ? "setting" : "option",
+            .fault = gv_names_check(rules->table, rule->name, why) ? nullptr
+                                                                   : gv_report_string(memory, why),
+            .unknown_target = unknown != nullptr ? gv_report_string(memory, unknown) : nullptr};
+        if (setting != nullptr) {
+            struct gv_shared_record stamp = read_stamp(setting);
+            item.version_ms = gv_known_count(stamp.version_ms);
+            item.origin = gv_report_print(memory, "%.*s", (int)stamp.origin.len,
+                                          (const char *)stamp.origin.data);
         }
-        if (unknown != NULL) {
-            json_object_set_new(json, "unknown_target", json_string(unknown));
-        }
-        json_array_append_new(list, json);
+        GV_REPORT_APPEND(memory, &list, &item);
     }
     gv_mutex_unlock(&rules->lock);
     json_decref(models);

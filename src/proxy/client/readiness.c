@@ -1,10 +1,10 @@
 /* readiness.c - see readiness.h. */
 #include "grapevine/proxy/readiness.h"
 
+#include "grapevine/report/report.h"
 #include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/panic.h"
 #include "proxy/proxy_internal.h"
-#include <stdio.h>
 
 bool gv_readiness_has_workers(const struct gv_registry_view *view)
 {
@@ -56,23 +56,22 @@ bool gv_readiness_judge(const struct gv_proxy_shared *shared, const struct gv_re
     } else if (!gv_readiness_takes_requests(shared->config, shared->load, view)) {
         reason_text = "insufficient healthy workers";
     }
-    const char *panic =
-        shared->panic != NULL && gv_panic_stats(shared->panic, gv_clock_us() / 1000).is_on
-            ? ",\"panic\":true"
-            : "";
-    if (reason_text != NULL) {
-        snprintf(text, GV_READINESS_BYTES, "{\"status\":\"not ready\",\"reason\":\"%s\"%s}",
-                 reason_text, panic);
-        return false;
-    }
-    uint32_t healthy = 0;
+    bool panics =
+        shared->panic != NULL && gv_panic_stats(shared->panic, gv_clock_us() / 1000).is_on;
+    const struct gv_report_probe_failed failed = {
+        .status = "not ready", .reason = reason_text, .panic = {panics, panics}};
+    struct gv_report_probe_passed passed = {
+        .status = "ready", .total_workers = view->count, .panic = failed.panic};
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
-        healthy += view->ready_count[pool];
+        passed.healthy_workers += view->ready_count[pool];
     }
-    snprintf(text, GV_READINESS_BYTES,
-             "{\"status\":\"ready\",\"healthy_workers\":%u,\"total_workers\":%u%s}", healthy,
-             view->count, panic);
-    return true;
+    json_t *json = reason_text != nullptr ? GV_REPORT_ENCODE(nullptr, probe_failed, &failed)
+                                          : GV_REPORT_ENCODE(nullptr, probe_passed, &passed);
+    /* Without memory the body is empty, but load balancers still get the right status. */
+    size_t len = json_dumpb(json, text, GV_READINESS_BYTES - 1, JSON_COMPACT);
+    text[len < GV_READINESS_BYTES ? len : 0] = '\0';
+    json_decref(json);
+    return reason_text == nullptr;
 }
 
 /* ---- on the data port ---- */

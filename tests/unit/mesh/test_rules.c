@@ -131,7 +131,11 @@ static enum gv_err alias(const char *name, const char *target)
 static const char *listed(void)
 {
     static char text[2048];
-    json_t *rules = gv_mesh_model_rules(node.mesh);
+    struct gv_report_memory memory;
+    gv_report_memory_init(&memory);
+    const struct gv_report_model_rule_list list = gv_mesh_model_rules(node.mesh, &memory);
+    json_t *rules = GV_REPORT_ENCODE_LIST(&memory, model_rule, &list);
+    gv_report_memory_deinit(&memory);
     size_t len = json_dumpb(rules, text, sizeof text - 1, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(rules);
     GV_ASSERT_THAT_FATAL(len, <, sizeof text);

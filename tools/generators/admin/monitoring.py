@@ -1,8 +1,7 @@
 """Probes, metrics, the dashboard and its data."""
 
-from .notation import Answer, Json, Maybe, Operation, Refusal, flag, foreign, integer, ok, record, ref, text, word
-
-PANIC = Maybe(flag("Present while requests are tried on workers that are not ready."))
+from . import reports
+from .notation import Answer, Json, Operation, Refusal, foreign, ok, text, word
 
 ALIVE = {200: Answer("`OK`", text(), "text/plain")}
 
@@ -13,14 +12,8 @@ PROBES = {
         "getReadiness",
         "Readiness probe: whether the node accepts requests",
         {
-            200: Answer(
-                "A request could be routed now, or may wait for a worker.",
-                record(status=word("ready"), healthy_workers=integer(), total_workers=integer(), panic=PANIC),
-            ),
-            503: Answer(
-                "The node starts or drains, or too few workers are ready.",
-                record(status=word("not ready"), reason=text(), panic=PANIC),
-            ),
+            200: Answer("A request could be routed now, or may wait for a worker.", reports.schema("probe_passed")),
+            503: Answer("The node starts or drains, or too few workers are ready.", reports.schema("probe_failed")),
         },
         "This is the path for load balancers. `--health-check-port` serves the three probes and nothing else.",
     ),
@@ -53,7 +46,7 @@ MONITORING = {
     "GET /grapevine/v1/overview": Operation(
         "getOverview",
         "Get what the dashboard shows",
-        ok(ref("Overview")),
+        ok(reports.schema("overview")),
         "The node asks the others for their reports, at their `--advertise-url` and with the caller's key.",
         query=HISTORY | PREFILL_QUERY,
         refusals=(BAD_WINDOW,),
@@ -61,7 +54,7 @@ MONITORING = {
     "GET /grapevine/v1/report": Operation(
         "getReport",
         "Get this node's part of the overview",
-        ok(ref("Report")),
+        ok(reports.schema("part")),
         query=HISTORY | PREFILL_QUERY,
         refusals=(BAD_WINDOW,),
     ),

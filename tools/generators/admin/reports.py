@@ -51,7 +51,6 @@ NAMED = {
     "counts_by_name": mapping(mapping(integer())),
     "rank_apis": array(word("chat, completions, responses, messages")),
     "model": ref("Model"),
-    "rules": array(ref("Rule")),
     "finding_kind": text(enum=finding_kinds()),
 }
 PLAIN = {

@@ -1,130 +1,20 @@
 """The routes that tell what happens to requests: models and their names, routing, queues and usage."""
 
 from . import reports
-from .notation import (
-    Json,
-    Maybe,
-    Operation,
-    Refusal,
-    anything,
-    array,
-    flag,
-    integer,
-    mapping,
-    number,
-    ok,
-    plain,
-    record,
-    ref,
-    text,
-    word,
-)
-from .workers import NODE, POOL, URL
-
-CLASS = word("system, interactive, default, bulk", "The priority class.")
-KEY = text("`POOL::MODEL`")
+from .notation import Json, Maybe, Operation, Refusal, anything, array, flag, integer, ok, plain, record, ref, text
 
 SCHEMAS: dict[str, Json] = {
     "Model": {
         **record("A model, with any further fields that its engine lists.", id=text()),
         "additionalProperties": True,
     },
-    "Rule": record(
-        "The rule for a model name.",
-        name=text(),
-        targets=array(record(model=text(), weight=integer())),
-        fallbacks=array(text()),
-        fallback_wait_ms=integer(),
-        source=word("option, setting"),
-        origin=Maybe(text("The node at which it was set.")),
-        version_ms=Maybe(integer("When, in Unix time.")),
-        fault=Maybe(text("What is wrong with the rule, such as a cycle.")),
-        unknown_target=Maybe(text("A target that is neither a known model nor a name.")),
-    ),
-    "Explanation": record(
-        "Where a request would go now, and why.",
-        node=NODE,
-        model=text(),
-        worker=text("The worker that it would get; `PREFILL + DECODE` with PD disaggregation."),
-        problem=text("The error code with which it would be refused, as the log has it; else empty."),
-        detail=text("More about that error."),
-        prefill_skipped=text("Why it would get no prefill worker."),
-        legs=array(
-            record(
-                pool=POOL,
-                key=KEY,
-                worker=URL,
-                dp_rank=Maybe(integer("The chosen data-parallel rank of the worker; the figures below are its own.")),
-                policy=text(),
-                rule=text("The rule of the policy that decided."),
-                why=text("That rule in words."),
-                depth=integer("The blocks of the prompt that the worker holds."),
-                blocks=integer("All blocks of the prompt."),
-                load=integer(),
-                eligible=integer("The number of workers, or of their ranks, that could take the request."),
-                panic=flag("No worker is healthy, so an unhealthy one would be tried."),
-                candidates=array(
-                    record(
-                        worker=URL,
-                        dp_rank=Maybe(integer("Each data-parallel rank that the node chooses from is a candidate.")),
-                        depth=integer(),
-                        load=integer(),
-                        loaded_tokens=Maybe(integer("With a shared KV store: the tokens that it would load.")),
-                        computed_tokens=Maybe(integer("With such a store: the tokens that it would compute.")),
-                        score=number(),
-                        costs=mapping(number(), "The parts of a score of `prefix_cost`, in weighted milliseconds."),
-                    )
-                ),
-                passed_over=array(record(worker=URL, why=text()), "Up to 64 workers that are not eligible."),
-            ),
-            "One decision, or two with PD disaggregation.",
-        ),
-        queue=record(
-            waits=flag("Whether the request would be queued first."),
-            reason=text("Why it would be queued."),
-            why=text("The same in words."),
-            class_=CLASS,
-            ahead=integer("The queued requests of this class and of higher ones, at all nodes."),
-            longest_wait_ms=integer(),
-            expected_wait_ms=integer(
-                "The requests ahead of it over the rate at which all nodes have lately released them; without such a "
-                "rate, `longest_wait_ms`. 0 if it would not be queued, or nothing is known yet."
-            ),
-            ttft_target_ms=integer("The request's TTFT target; 0 if it has none."),
-        ),
-        session=Maybe(
-            record(
-                "If the request belongs to a session. A dry run knows no session headers.",
-                id=text("As `session` in the access log."),
-                turns=integer("The earlier turns that the cluster knows of."),
-            )
-        ),
-        side=Maybe(
-            record(
-                "If both regular workers and pairs of the model can serve such a request.",
-                name=text("`regular` or `paired`."),
-                reason=text("The rule that has chosen the side, such as `session` or `load`."),
-                why=text("The reason as a sentence."),
-            )
-        ),
-        resolution=Maybe(
-            record(
-                "If the model's name has a rule.",
-                name=text("The name that was asked for."),
-                preferred=text("The model that the rule prefers."),
-                fallback=flag("Whether `model` is a fallback."),
-                reason=text("As `fallback_reason` in the access log; may be empty."),
-                why=text("The reason as a sentence."),
-            )
-        ),
-    ),
 }
 
 MODELS = {
     "GET /v1/models": Operation(
         "listModels",
         "List the models, as OpenAI's API does",
-        ok(record(object=word("list"), data=array(ref("Model")))),
+        ok(reports.schema("model_entries")),
         """The list has the models of all workers, those of `--known-model`, and each name that has a rule. The
         `max_model_len` of such a name is the shortest known context of the models to which it can lead.""",
         refusals=(Refusal(503, "no_models_available", "No model is known yet."),),
@@ -139,33 +29,12 @@ MODELS = {
     "GET /grapevine/v1/models": Operation(
         "listRules",
         "List the models and the rules for their names",
-        ok(
-            record(
-                node=NODE,
-                models=mapping(
-                    record(
-                        workers=integer(),
-                        ready=integer(),
-                        engines_needed=Maybe(integer("By the demand of the whole cluster, summed over the pools.")),
-                        ttft_estimate=Maybe(ref("TtftEstimate")),
-                    ),
-                    "By the name of the model.",
-                ),
-                rules=array(ref("Rule")),
-            )
-        ),
+        ok(reports.schema("models")),
     ),
     "POST /grapevine/v1/models": Operation(
         "editRule",
         "Set or unset the rule for a model name",
-        ok(
-            record(
-                name=text(),
-                status=word("set, unset"),
-                version_ms=integer("The version that `GET` shows on each node once it has the change."),
-                warning=Maybe(text("For example, that this node cannot save the rule.")),
-            )
-        ),
+        ok(reports.schema("rule_change")),
         """Only the members that the body names are changed. The rule replaces the options for that name on all nodes
         until it is unset. With `unset`, the members of the rule are not read.""",
         body={
@@ -201,7 +70,7 @@ REQUESTS = {
     "POST /grapevine/v1/explain": Operation(
         "explain",
         "Ask where a request would go, and why",
-        ok(ref("Explanation"), "Also for a request that would be refused: see `problem`."),
+        ok(reports.schema("explanation"), "Also for a request that would be refused: see `problem`."),
         "Nothing is sent to a worker, and no state changes.",
         query={
             "endpoint": text("The path of the request; `/v1/chat/completions` if absent.", examples=["/v1/messages"]),
