@@ -3,7 +3,7 @@
 
 #include "grapevine/api/pair.h"
 #include "grapevine/engines/engine.h"
-#include "grapevine/routing/placement/sides.h"
+#include "grapevine/routing/placement/placement.h"
 
 struct gv_pd_protocol gv_pd_protocol_of(const struct gv_config *config,
                                         const struct gv_registry_view *view, struct gv_slice model)
@@ -40,7 +40,7 @@ struct gv_pd_protocol gv_pd_protocol_of_worker(const struct gv_config *config,
 bool gv_pd_protocol_needs_rank(const struct gv_config *config, const struct gv_worker *worker)
 {
     const char *given = gv_config_pd_protocol(config, gv_slice_text(gv_worker_first_model(worker)));
-    return gv_sides_needs_rank(worker->pool, given);
+    return gv_placement_needs_rank(worker->pool, given);
 }
 
 /* An engine that has shown no kind counts as "openai", and may be any behind a proxy. */

@@ -5,7 +5,6 @@
 #include "grapevine/routing/estimation/residency.h"
 #include "grapevine/routing/health/not_now.h"
 #include "grapevine/routing/health/outlier.h"
-#include "grapevine/routing/placement/sides.h"
 #include "grapevine/routing/sessions/sessions.h"
 #include "routing/admission/admit.h"
 #include "routing/admission/swap_accounting.h"
@@ -132,6 +131,11 @@ static uint32_t sibling_load(const struct gv_placement *placement, const struct 
     return others > 0 ? (uint32_t)others : 0;
 }
 
+bool gv_placement_needs_rank(enum gv_pool pool, const char *protocol)
+{
+    return pool == GV_POOL_PREFILL && protocol != nullptr && strcmp(protocol, "vllm-mooncake") == 0;
+}
+
 /* Keep those of the first `count` of placement->eligible that are below their queue limit, and
  * return their number. If there is none that computes, all stay, and admission holds the request.
  */
@@ -167,7 +171,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search,
     struct gv_policy *policy =
         policy_of(search->placement, gv_eligibility_pool(search), search->query->routing_key);
     bool needs_rank =
-        gv_sides_needs_rank(gv_eligibility_pool(search), search->query->plan->pd_protocol);
+        gv_placement_needs_rank(gv_eligibility_pool(search), search->query->plan->pd_protocol);
     uint32_t count = gv_eligibility_candidates(search, gv_policy_uses_prefix(policy) || needs_rank);
     count = keep_with_room(search, count);
     struct gv_policy_request request = request_of(search, count);

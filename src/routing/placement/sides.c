@@ -7,8 +7,6 @@
 #include "routing/filter/eligibility.h"
 #include "routing/score/cost.h"
 
-#include <string.h>
-
 /* A side has cached clearly more of a prompt if its lead is at least 1 / PREFIX_PART of it. */
 #define PREFIX_PART 4
 
@@ -380,9 +378,4 @@ struct gv_side_choice gv_sides_review(const struct gv_side_request *request)
         return (struct gv_side_choice){true, GV_SIDE_ROOM};
     }
     return (struct gv_side_choice){false, GV_SIDE_NONE};
-}
-
-bool gv_sides_needs_rank(enum gv_pool pool, const char *protocol)
-{
-    return pool == GV_POOL_PREFILL && protocol != nullptr && strcmp(protocol, "vllm-mooncake") == 0;
 }

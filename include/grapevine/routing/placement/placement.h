@@ -320,4 +320,8 @@ uint64_t gv_placement_context_needed(const struct gv_placement *placement,
 uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
                                      const struct gv_decision *decision);
 
+/** Must a request to this pool name a rank? With Mooncake, decode must know which rank has
+ * prefilled. `protocol` may be NULL. */
+bool gv_placement_needs_rank(enum gv_pool pool, const char *protocol);
+
 #endif

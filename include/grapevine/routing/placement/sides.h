@@ -92,8 +92,4 @@ enum gv_side_state gv_sides_other_state(const struct gv_placement *placement,
                                         const struct gv_registry_view *view,
                                         struct gv_placement_query query);
 
-/** Must a request to this pool name a rank? With Mooncake, decode must know which rank has
- * prefilled. `protocol` may be NULL. */
-bool gv_sides_needs_rank(enum gv_pool pool, const char *protocol);
-
 #endif
