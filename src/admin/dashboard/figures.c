@@ -2,6 +2,7 @@
 #include "admin/dashboard/figures.h"
 
 #include "grapevine/base/metric.h"
+#include "grapevine/http/problem.h"
 
 #define WINDOW_MS_MIN 1000 /* the first request of a new node is no rate of hundreds */
 
@@ -50,23 +51,30 @@ void gv_figures_add(struct gv_figures *figures, const struct gv_figures *more, d
     }
 }
 
-json_t *gv_figures_encode(const struct gv_figures *counts)
+struct gv_report_named_count_list gv_figures_report(struct gv_report_memory *memory,
+                                                    const struct gv_figures *counts)
 {
-    json_t *json = json_object();
+    struct gv_report_named_count_list reported = {};
     for (size_t i = 0; i < GV_FIGURE_COUNT; i++) {
         if (counts->of[i] > 0 && counts->of[i] < 0x1p63) {
-            json_object_set_new(json, names[i], json_integer((json_int_t)counts->of[i]));
+            const struct gv_report_named_count count = {names[i], (uint64_t)counts->of[i]};
+            GV_REPORT_APPEND(memory, &reported, &count);
         }
     }
-    return json;
+    return reported;
 }
 
-struct gv_figures gv_figures_decode(const json_t *json)
+struct gv_figures gv_figures_of(const struct gv_report_named_count_list *reported)
 {
-    struct gv_figures counts;
-    for (size_t i = 0; i < GV_FIGURE_COUNT; i++) {
-        json_int_t count = json_integer_value(json_object_get(json, names[i]));
-        counts.of[i] = count > 0 ? (double)count : 0;
+    struct gv_figures counts = {};
+    size_t at = 0; /* Nodes keep the order of `names`, so each search continues the last one. */
+    GV_EACH (count, *reported) {
+        for (size_t i = 0; i < GV_FIGURE_COUNT; i++, at = (at + 1) % GV_FIGURE_COUNT) {
+            if (strcmp(names[at], count->name) == 0) {
+                counts.of[at] = (double)count->count;
+                break;
+            }
+        }
     }
     return counts;
 }
@@ -152,4 +160,22 @@ struct gv_report_traffic gv_figures_describe(struct gv_report_memory *memory,
                   of[GV_FIGURE_ESTIMATED_OUTPUT], of[GV_FIGURE_OUTPUT_TOKENS]);
     set_hit_rate(memory, &traffic, of);
     return traffic;
+}
+
+struct gv_symptoms gv_figures_symptoms(struct gv_report_memory *memory,
+                                       const struct gv_report_part_list *parts,
+                                       const struct gv_figures *per_second)
+{
+#define WORDING(name, status, type, code, text, when, remedy) {code, text, when " " remedy},
+    static const struct gv_cause_wording errors[] = {GV_PROBLEM_LIST(WORDING){}};
+#undef WORDING
+    const double *of = per_second->of;
+    struct gv_symptoms symptoms = {
+        .parts = *parts,
+        .sum = gv_tally_merge(memory, parts),
+        .failed_share =
+            of[GV_FIGURE_REQUESTS] > 0 ? of[GV_FIGURE_FAILED] / of[GV_FIGURE_REQUESTS] : 0,
+        .errors = errors};
+    symptoms.request_count = gv_figures_of(&symptoms.sum.counts).of[GV_FIGURE_REQUESTS];
+    return symptoms;
 }

@@ -7,8 +7,8 @@
 #ifndef GV_ADMIN_DASHBOARD_FIGURES_H
 #define GV_ADMIN_DASHBOARD_FIGURES_H
 
+#include "grapevine/diagnosis/traffic.h"
 #include "grapevine/proxy/worker_metrics.h"
-#include "grapevine/report/report.h"
 
 enum gv_figure {
     GV_FIGURE_REQUESTS = 0,
@@ -38,11 +38,12 @@ struct gv_figures {
 /** Add `factor` times `more`. */
 void gv_figures_add(struct gv_figures *figures, const struct gv_figures *more, double factor);
 
-/** The counts that are not 0, by name: the form in which nodes exchange them. A new reference. */
-json_t *gv_figures_encode(const struct gv_figures *counts);
+/** The counts that are not 0, by name: the form in which nodes exchange them. */
+struct gv_report_named_count_list gv_figures_report(struct gv_report_memory *memory,
+                                                    const struct gv_figures *counts);
 
-/** Unknown names and values that are no counts are ignored. `json` may be NULL. */
-struct gv_figures gv_figures_decode(const json_t *json);
+/** The reverse. Unknown names are ignored. */
+struct gv_figures gv_figures_of(const struct gv_report_named_count_list *reported);
 
 /** The value of this `rank`, interpolated as by Prometheus. `bounds` are `count` seconds. */
 double gv_figures_quantile_ms(const double *bounds, size_t count, const double *buckets,
@@ -57,5 +58,10 @@ struct gv_report_traffic gv_figures_describe(struct gv_report_memory *memory,
 
 /** The factor that turns the counts of a window into rates. */
 double gv_figures_per_window(uint64_t window_ms);
+
+/** What the diagnosis needs of `parts`, whose traffic is `per_second` or any multiple of it. */
+struct gv_symptoms gv_figures_symptoms(struct gv_report_memory *memory,
+                                       const struct gv_report_part_list *parts,
+                                       const struct gv_figures *per_second);
 
 #endif

@@ -33,8 +33,8 @@ struct gv_report_node_point_list gv_history_report(struct gv_report_memory *memo
         const struct gv_report_node_point point = {
             .age_ms = gv_known_count(now_ms - kept->at_ms),
             .window_ms = kept->window_ms,
-            .counts = gv_report_keep(memory, gv_figures_encode(&kept->counts)),
-            .token_times = gv_report_keep(memory, gv_token_times_encode(&kept->token_times)),
+            .counts = gv_figures_report(memory, &kept->counts),
+            .token_times = gv_token_times_report(memory, &kept->token_times),
             .levels = kept->levels};
         GV_REPORT_APPEND(memory, &points, &point);
     }
@@ -68,10 +68,10 @@ static struct gv_report_point merge_moment(struct gv_report_memory *memory,
     GV_EACH (report, *reports) {
         const struct gv_report_node_point *point = find_nearest(&report->history, age_ms, step_ms);
         if (point != nullptr) {
-            struct gv_figures counts = gv_figures_decode(point->counts);
+            struct gv_figures counts = gv_figures_of(&point->counts);
             double per_window = gv_figures_per_window(point->window_ms);
             gv_figures_add(&per_second, &counts, per_window);
-            gv_token_times_add_encoded(&times, point->token_times, per_window);
+            gv_token_times_add_reported(&times, &point->token_times, per_window);
             GV_REPORT_APPEND(memory, &levels, &point->levels);
         }
     }

@@ -3,7 +3,6 @@
 
 #include "admin/api/providers_api.h"
 #include "admin/api/queue_state.h"
-#include "admin/dashboard/alarms.h"
 #include "admin/dashboard/overflow.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
@@ -11,7 +10,6 @@
 #include "admin/dashboard/targets.h"
 #include "admin/prefill/prefill_report.h"
 #include "admin/sessions/session_counts.h"
-#include "admin/verdict/findings.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/workers/loopback.h"
@@ -24,7 +22,7 @@
 
 struct gv_overview_worker {
     struct gv_figures per_second;
-    json_t *avoiding; /* the names of nodes, or NULL for none */
+    struct gv_report_line_list avoiding; /* the names of nodes */
     struct gv_report_named_text_list not_ready_on;
 };
 
@@ -39,14 +37,11 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
         gv_report_memory_deinit(memory);
         return GV_ENOMEM;
     }
-    gv_symptoms_init(&overview->symptoms, memory);
-    overview->failed_rates = gv_report_keep(memory, json_object());
     return GV_OK;
 }
 
 void gv_overview_deinit(struct gv_overview *overview)
 {
-    gv_symptoms_deinit(&overview->symptoms);
     gv_report_memory_deinit(&overview->memory);
 }
 
@@ -61,23 +56,17 @@ static struct gv_overview_worker *find_worker(const struct gv_overview *overview
 static void add_to_workers(struct gv_overview *overview, const char *node,
                            const struct gv_report_part *report)
 {
-    const char *url;
-    json_t *value;
-    json_object_foreach(report->workers, url, value)
-    {
-        struct gv_overview_worker *worker = find_worker(overview, url);
+    GV_EACH (reported, report->workers) {
+        struct gv_overview_worker *worker = find_worker(overview, reported->url);
         if (worker != NULL) {
-            struct gv_figures counts = gv_figures_decode(value);
+            struct gv_figures counts = gv_figures_of(&reported->counts);
             gv_figures_add(&worker->per_second, &counts, gv_figures_per_window(report->window_ms));
         }
     }
     GV_EACH (avoided, report->avoided) {
         struct gv_overview_worker *worker = find_worker(overview, avoided->text);
         if (worker != NULL) {
-            if (worker->avoiding == nullptr) {
-                worker->avoiding = gv_report_keep(&overview->memory, json_array());
-            }
-            json_array_append_new(worker->avoiding, json_string(node));
+            gv_report_add_line(&overview->memory, &worker->avoiding, node);
         }
     }
     GV_EACH (not_ready, report->not_ready) {
@@ -85,22 +74,6 @@ static void add_to_workers(struct gv_overview *overview, const char *node,
         const struct gv_report_named_text reason = {node, not_ready->text};
         if (worker != NULL) {
             GV_REPORT_APPEND(&overview->memory, &worker->not_ready_on, &reason);
-        }
-    }
-}
-
-static void add_to_failed_rates(json_t *rates, const json_t *causes, double per_window)
-{
-    const char *cause;
-    const char *model;
-    json_t *tally;
-    json_t *count;
-    json_object_foreach(json_object_get(causes, gv_fault_name(GV_FAULT_SERVICE)), cause, tally)
-    {
-        json_object_foreach(json_object_get(tally, "models"), model, count)
-        {
-            double rate = gv_tally_get(rates, model) + per_window * json_number_value(count);
-            json_object_set_new(rates, model, json_real(rate));
         }
     }
 }
@@ -128,12 +101,12 @@ static void add_report(struct gv_overview *overview, struct gv_report_node *node
 {
     struct gv_report_memory *memory = &overview->memory;
     double per_window = gv_figures_per_window(report->window_ms);
-    struct gv_figures counts = gv_figures_decode(report->counts);
+    struct gv_figures counts = gv_figures_of(&report->counts);
     struct gv_figures per_second = {};
     struct gv_token_times times = {};
     gv_figures_add(&per_second, &counts, per_window);
     gv_figures_add(&overview->per_second, &per_second, 1);
-    gv_token_times_add_encoded(&times, report->token_times, per_window);
+    gv_token_times_add_reported(&times, &report->token_times, per_window);
     gv_token_times_add(&overview->token_times, &times, 1);
     struct gv_report_traffic traffic = gv_figures_describe(memory, &per_second);
     gv_token_times_describe(&times, &traffic);
@@ -145,9 +118,7 @@ static void add_report(struct gv_overview *overview, struct gv_report_node *node
     node->queued = gv_known_count(report->admission.waiting_here);
     node->alarms = report->alarms;
     node->alarms.is_known = true;
-    gv_symptoms_add(&overview->symptoms, report);
     add_to_workers(overview, node->name, report);
-    add_to_failed_rates(overview->failed_rates, report->causes, per_window);
     keep_newest(overview, &overview->decisions, &report->decisions, node->name);
     keep_newest(overview, &overview->failures, &report->failures, node->name);
     GV_REPORT_APPEND(memory, &overview->reports, report);
@@ -204,14 +175,13 @@ static const char *why_failing(struct gv_overview *overview, const struct gv_wor
 {
     const struct gv_overview_worker *sums = sums_of(overview, worker);
     const double *of = sums->per_second.of;
-    if (sums->avoiding != NULL) {
+    if (sums->avoiding.count > 0) {
         return gv_report_print(&overview->memory,
                                "requests or health checks fail on %zu of %zu nodes (%s)",
-                               json_array_size(sums->avoiding), overview->reports.count,
-                               gv_json_join(sums->avoiding, NODES_SHOWN).text);
+                               sums->avoiding.count, overview->reports.count,
+                               gv_report_join(&overview->memory, &sums->avoiding, NODES_SHOWN));
     }
-    double unhidden =
-        gv_findings_count_failures(overview->symptoms.causes, GV_FAULT_SERVICE, worker->url);
+    double unhidden = gv_failures_of_worker(&overview->symptoms.sum.causes.service, worker->url);
     if (unhidden >= GV_FINDINGS_REQUESTS_MIN &&
         unhidden >= GV_FINDINGS_FAILED_SHARE * overview->symptoms.request_count &&
         2 * of[GV_FIGURE_FAILED] > of[GV_FIGURE_REQUESTS]) {
@@ -249,7 +219,7 @@ static struct gv_report_worker describe_worker(struct gv_overview *overview,
     if (gv_engine_report_find(overview->parts, worker, &engine)) {
         described.engine = GV_REPORT_COPY(memory, &engine);
     }
-    if (json_array_size(sums->avoiding) < overview->reports.count) {
+    if (sums->avoiding.count < overview->reports.count) {
         described.not_ready_on = sums->not_ready_on;
     }
     return described;
@@ -276,19 +246,34 @@ static int by_group_and_url(const void *first, const void *second)
 }
 
 /* As clients see them, so with the wait at nodes, and the same in both pools of a pair. */
-static void set_model_times(const struct gv_overview *overview, const char *model,
+static void set_model_times(struct gv_overview *overview, const char *model,
                             struct gv_report_traffic *traffic)
 {
     const char *name = model[0] != '\0' ? model : GV_MODEL_UNKNOWN;
     struct gv_token_times times = {};
     GV_EACH (report, overview->reports) {
-        const json_t *encoded = json_object_get(report->model_token_times, name);
-        if (encoded != NULL) {
-            gv_token_times_add_encoded(&times, encoded, gv_figures_per_window(report->window_ms));
+        const struct gv_report_model_token_times *own =
+            GV_REPORT_FIND(report->model_token_times, model, name);
+        if (own != nullptr) {
+            gv_token_times_add_reported(&times, &own->times,
+                                        gv_figures_per_window(report->window_ms));
         }
     }
     gv_token_times_describe(&times, traffic);
-    gv_findings_describe_waits(overview->symptoms.waits, name, traffic);
+    gv_waits_describe(&overview->memory, &overview->symptoms.sum.waits, name, traffic);
+}
+
+/* The requests per second for a model that failed for clients, by the fault of the service. */
+static double failed_rate_of(const struct gv_overview *overview, const char *model)
+{
+    double rate = 0;
+    GV_EACH (report, overview->reports) {
+        GV_EACH (cause, report->causes.service) {
+            rate += gv_figures_per_window(report->window_ms) *
+                    (double)gv_report_count_of(&cause->failures.models, model);
+        }
+    }
+    return rate;
 }
 
 /*
@@ -301,10 +286,9 @@ static struct gv_maybe_number failed_share_of(const struct gv_overview *overview
                                               uint32_t count)
 {
     const char *model = model_of(workers[0]);
-    double failed =
-        gv_tally_get(overview->failed_rates, model[0] != '\0' ? model : GV_MODEL_UNKNOWN);
+    double failed = failed_rate_of(overview, model[0] != '\0' ? model : GV_MODEL_UNKNOWN);
     for (uint32_t i = 1; i < workers[0]->model_count; i++) {
-        failed += gv_tally_get(overview->failed_rates, workers[0]->models[i]);
+        failed += failed_rate_of(overview, workers[0]->models[i]);
     }
     double all = failed;
     for (uint32_t i = 0; i < count && strcmp(model_of(workers[i]), model) == 0; i++) {
@@ -372,7 +356,8 @@ struct gv_report_overview gv_overview_describe(struct gv_overview *overview,
     const struct gv_proxy_shared *shared = parts->shared;
     const struct gv_report_part_list *reports = &overview->reports;
     uint64_t window_ms = shared->config->dashboard_window_ms;
-    struct gv_report_part sum = GV_REPORT_MERGE(memory, part, reports);
+    overview->symptoms = gv_figures_symptoms(memory, reports, &overview->per_second);
+    const struct gv_report_part *sum = &overview->symptoms.sum;
     struct gv_report_overview result = {
         .node = gv_report_text(memory, shared->node_name),
         .cluster_id = gv_report_text(memory, shared->config->cluster_id),
@@ -386,17 +371,16 @@ struct gv_report_overview gv_overview_describe(struct gv_overview *overview,
         .names = gv_mesh_model_rules(parts->mesh, memory),
         .history = gv_history_merge(memory, reports, gv_history_step_ms(window_ms)),
         .prefill = gv_prefill_describe(memory, reports, query),
-        .overflow = gv_overflow_describe(memory, &sum.overflow),
-        .attainment = gv_targets_describe(memory, &sum.attainment, shared->config, parts->demand),
+        .overflow = gv_overflow_describe(memory, &sum->overflow),
+        .attainment = gv_targets_describe(memory, &sum->attainment, shared->config, parts->demand),
         .sessions = gv_session_counts_describe(memory, reports),
         .providers = gv_providers_state(memory, shared)};
-    gv_queue_state_take_tenants(memory, &result.admission, &sum.admission);
+    gv_queue_state_take_tenants(memory, &result.admission, &sum->admission);
     gv_token_times_describe(&overview->token_times, &result.traffic);
-    gv_findings_describe_waits(overview->symptoms.waits, nullptr, &result.traffic);
+    gv_waits_describe(memory, &sum->waits, nullptr, &result.traffic);
     gv_recorder_describe(memory, parts->recorder, &result);
-    gv_spending_describe(memory, &sum.tenants, shared, &result);
-    gv_alarms_summarize(memory, &result, &overview->surveyed_nodes, &overview->per_second,
-                        &overview->symptoms);
+    gv_spending_describe(memory, &sum->tenants, shared, &result);
+    gv_alarms_summarize(memory, &result, &overview->surveyed_nodes, &overview->symptoms);
     gv_token_times_describe_majority(memory, &overview->token_times, &result);
     return result;
 }

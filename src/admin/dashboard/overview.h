@@ -8,7 +8,6 @@
 #define GV_ADMIN_DASHBOARD_OVERVIEW_H
 
 #include "admin/admin_internal.h"
-#include "admin/dashboard/alarms.h"
 #include "admin/dashboard/figures.h"
 #include "admin/dashboard/token_times.h"
 #include "admin/prefill/prefill_report.h"
@@ -25,10 +24,9 @@ struct gv_overview {
     struct gv_report_node_list nodes;
     struct gv_report_request_list decisions, failures;
     struct gv_report_surveyed_node_list surveyed_nodes;
-    json_t *failed_rates; /* by model, the requests per second that failed for clients */
     struct gv_figures per_second;
     struct gv_token_times token_times; /* per second */
-    struct gv_symptoms symptoms;
+    struct gv_symptoms symptoms;       /* once all reports are there */
 };
 
 /** Errors: GV_ENOMEM; then it needs no deinit. */

@@ -8,8 +8,8 @@
 #define GV_ADMIN_DASHBOARD_PRESSURES_H
 
 #include "admin/admin_internal.h"
-#include "admin/dashboard/saturation.h"
 #include "grapevine/base/map.h"
+#include "grapevine/diagnosis/saturation.h"
 
 struct gv_pressures {
     struct gv_map models; /* owned; by "POOL::MODEL", for those with a ready worker */

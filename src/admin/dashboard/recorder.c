@@ -5,7 +5,6 @@
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/targets.h"
 #include "admin/prefill/prefill_report.h"
-#include "admin/verdict/findings.h"
 #include "grapevine/diagnosis/links.h"
 #include "grapevine/mesh/view.h"
 
@@ -24,27 +23,23 @@ struct condition {
     const char *detail;
 };
 
-static void add_condition(json_t *conditions, struct condition of)
+static void add_condition(struct gv_report_memory *memory, struct gv_condition_list *conditions,
+                          struct condition of)
 {
-    json_t *name = gv_dashboard_text(of.name);
-    json_t *detail = gv_dashboard_text(of.detail);
-    json_t *subject = json_sprintf("%s %s", of.noun, name != NULL ? json_string_value(name) : "");
-    if (subject != NULL && detail != NULL) {
-        const char *who = json_string_value(subject);
-        json_object_set_new(
-            conditions, who,
-            json_pack("{s:o, s:s*, s:o, s:o}", "kind", json_sprintf("%s %s", of.noun, of.state),
-                      "level", of.level, "text",
-                      json_sprintf("%s is %s%s%s", who, of.state, of.detail[0] != '\0' ? ": " : "",
-                                   json_string_value(detail)),
-                      "end", json_sprintf("%s is no longer listed as %s", who, of.state)));
-    }
-    json_decref(subject);
-    json_decref(detail);
-    json_decref(name);
+    const char *who = gv_report_print(memory, "%s %s", of.noun, gv_report_text(memory, of.name));
+    const struct gv_condition condition = {
+        .subject = who,
+        .kind = gv_report_print(memory, "%s %s", of.noun, of.state),
+        .level = of.level,
+        .text =
+            gv_report_print(memory, "%s is %s%s%s", who, of.state, of.detail[0] != '\0' ? ": " : "",
+                            gv_report_text(memory, of.detail)),
+        .end = gv_report_print(memory, "%s is no longer listed as %s", who, of.state)};
+    GV_REPORT_APPEND(memory, conditions, &condition);
 }
 
-static void add_workers(json_t *conditions, const struct gv_registry_view *view)
+static void add_workers(struct gv_report_memory *memory, struct gv_condition_list *conditions,
+                        const struct gv_registry_view *view)
 {
     static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_PENDING] = "pending",
                                                               [GV_WORKER_NOT_READY] = "not ready",
@@ -56,43 +51,50 @@ static void add_workers(json_t *conditions, const struct gv_registry_view *view)
                             : worker->state == GV_WORKER_DRAINING ? "notice"
                                                                   : "warning";
         if (states[worker->state] != NULL) {
-            add_condition(conditions,
+            add_condition(memory, conditions,
                           (struct condition){"Worker", worker->url, states[worker->state], level,
                                              worker->reason});
         }
     }
 }
 
-static void add_nodes(json_t *conditions, const struct gv_mesh_view *view)
+static void add_nodes(struct gv_report_memory *memory, struct gv_condition_list *conditions,
+                      const struct gv_mesh_view *view)
 {
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct gv_member *member = &view->members[i];
         if (member->status == GV_MEMBER_DEAD) {
-            add_condition(conditions,
+            add_condition(memory, conditions,
                           (struct condition){"Node", member->name, "dead", "warning", ""});
         } else if (member->status == GV_MEMBER_SUSPECT || !member->ready) {
-            add_condition(conditions,
+            add_condition(memory, conditions,
                           (struct condition){"Node", member->name, "not ready", NULL, ""});
         }
     }
 }
 
-/* A condition that follows the traffic, and so comes and goes. `text` and `end` are moved. */
-static json_t *lingering(const char *subject, json_t *text, json_t *end)
+/* A condition that follows the traffic, and so comes and goes. */
+static void add_lingering(struct gv_report_memory *memory, struct gv_condition_list *conditions,
+                          struct gv_condition condition)
 {
-    return json_pack("{s:s, s:s, s:o, s:o, s:i}", "kind", subject, "level", "warning", "text", text,
-                     "end", end, "linger_ms", LINGER_MS);
+    condition.kind = condition.subject;
+    condition.level = "warning";
+    condition.linger_ms = LINGER_MS;
+    GV_REPORT_APPEND(memory, conditions, &condition);
 }
 
-static void add_models(json_t *conditions, const struct gv_report_saturation_list *saturated)
+static void add_models(struct gv_report_memory *memory, struct gv_condition_list *conditions,
+                       const struct gv_report_saturation_list *saturated)
 {
     GV_EACH (model, *saturated) {
         const char *name = strncmp(model->key, "regular::", 9) == 0 ? model->key + 9 : model->key;
-        json_t *condition =
-            lingering(model->key, json_sprintf("Model %s is saturated: %s", name, model->evidence),
-                      json_sprintf("Model %s is no longer listed as saturated", name));
-        json_object_set_new(condition, "cause", json_string(model->summary));
-        json_object_set_new(conditions, model->key, condition);
+        add_lingering(
+            memory, conditions,
+            (struct gv_condition){
+                .subject = model->key,
+                .text = gv_report_print(memory, "Model %s is saturated: %s", name, model->evidence),
+                .end = gv_report_print(memory, "Model %s is no longer listed as saturated", name),
+                .cause = model->summary});
     }
 }
 
@@ -106,16 +108,16 @@ static void judge_own_links(struct gv_findings *findings, const struct gv_admin_
 
 /* They follow from this node's own traffic and links, since nodes exchange no reports while nobody
  * looks. */
-static void add_findings(struct gv_report_memory *memory, json_t *conditions,
+static void add_findings(struct gv_report_memory *memory, struct gv_condition_list *conditions,
                          const struct gv_admin_parts *parts, uint32_t node_count, bool is_saturated)
 {
     struct gv_report_part report = gv_dashboard_own_report(memory, parts);
-    struct gv_figures counts = gv_figures_decode(report.counts);
-    double requests = counts.of[GV_FIGURE_REQUESTS];
+    struct gv_figures counts = gv_figures_of(&report.counts);
+    struct gv_symptoms symptoms = gv_figures_symptoms(
+        memory, &(struct gv_report_part_list){.items = &report, .count = 1}, &counts);
     struct gv_findings *findings = &(struct gv_findings){.memory = memory};
     gv_findings_merge(findings, &report.findings);
-    (void)gv_findings_of_failures(findings, report.causes, requests,
-                                  requests > 0 ? counts.of[GV_FIGURE_FAILED] / requests : 0);
+    (void)gv_findings_of_failures(findings, &symptoms);
     struct gv_report_prefill prefill = gv_prefill_local(memory, gv_clock_us() / 1000);
     gv_findings_extrapolate_prefill(&prefill, node_count);
     gv_findings_of_prefill(findings, &prefill);
@@ -129,10 +131,12 @@ static void add_findings(struct gv_report_memory *memory, json_t *conditions,
         bool is_overload = is_saturated && (strcmp(finding->kind, "unserved") == 0 ||
                                             strcmp(finding->kind, "misses") == 0);
         if (gv_severity_of(finding) != GV_SEVERITY_NOTICE && !is_overload) {
-            json_t *text = json_sprintf("%s. %s", finding->title, gv_or_empty(finding->culprit));
-            json_object_set_new(
-                conditions, named->subject,
-                lingering(named->subject, text, json_sprintf("No longer: %s", named->subject)));
+            add_lingering(memory, conditions,
+                          (struct gv_condition){
+                              .subject = named->subject,
+                              .text = gv_report_print(memory, "%s. %s", finding->title,
+                                                      gv_or_empty(finding->culprit)),
+                              .end = gv_report_print(memory, "No longer: %s", named->subject)});
         }
     }
 }
@@ -146,12 +150,12 @@ static void add_point(struct gv_report_memory *memory, struct gv_history *histor
     struct gv_report_part report = gv_dashboard_own_report(memory, parts);
     struct gv_history_point point = {.at_ms = now_ms,
                                      .window_ms = report.window_ms,
-                                     .counts = gv_figures_decode(report.counts),
+                                     .counts = gv_figures_of(&report.counts),
                                      .levels = gv_pressures_levels(parts->pressures)};
     point.levels.waiting =
         gv_known_number((double)(report.waiting + report.admission.waiting_here));
     point.levels.in_flight = gv_known_number(0);
-    gv_token_times_add_encoded(&point.token_times, report.token_times, 1);
+    gv_token_times_add_reported(&point.token_times, &report.token_times, 1);
     for (uint32_t i = 0; i < view->count; i++) {
         /* A request at a prefill worker is at a decode worker, too. */
         if (view->workers[i].pool != GV_POOL_PREFILL) {
@@ -186,16 +190,16 @@ void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts 
     struct gv_report_memory memory;
     gv_report_memory_init(&memory);
     struct gv_report_saturation_list saturated = gv_pressures_saturated(&memory, parts->pressures);
-    json_t *conditions = json_object();
-    add_nodes(conditions, &mesh);
-    add_workers(conditions, view);
-    add_models(conditions, &saturated);
+    struct gv_condition_list conditions = {};
+    add_nodes(&memory, &conditions, &mesh);
+    add_workers(&memory, &conditions, view);
+    add_models(&memory, &conditions, &saturated);
     if (now_ms >= recorder->judged_at_ms + JUDGE_MS) {
         recorder->judged_at_ms = now_ms;
-        add_findings(&memory, conditions, parts, mesh.status_count[GV_MEMBER_ALIVE],
+        add_findings(&memory, &conditions, parts, mesh.status_count[GV_MEMBER_ALIVE],
                      saturated.count > 0);
     }
-    gv_events_step(&recorder->events, conditions, now_ms);
+    gv_events_step(&recorder->events, &conditions, now_ms);
     if (gv_history_is_due(&recorder->history, step_ms, now_ms)) {
         add_point(&memory, &recorder->history, parts, view, now_ms);
     }

@@ -1,14 +1,15 @@
 /*
  * report.c - GET /grapevine/v1/report: this node's part of the overview.
  */
+#include "admin/api/providers_api.h"
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/overflow.h"
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
 #include "admin/dashboard/window.h"
+#include "admin/observers/observers.h"
 #include "admin/sessions/session_counts.h"
-#include "admin/verdict/findings.h"
 
 #include "admin/prefill/prefill_report.h"
 #include "grapevine/base/metric.h"
@@ -162,7 +163,8 @@ struct gv_report_part gv_dashboard_own_report(struct gv_report_memory *memory,
     report.admission = gv_queue_state_report(memory, shared);
     struct gv_findings findings = {.memory = memory};
     report.alarms = list_alarms(memory, parts, &findings, now_ms);
-    gv_findings_of_providers(&findings, shared);
+    struct gv_report_provider_list providers = gv_providers_state(memory, shared);
+    gv_findings_of_providers(&findings, &providers);
     gv_findings_of_setup(&findings, parts, view);
     gv_findings_of_engines(&findings, parts, view, &report);
     report.findings = findings.list;
@@ -189,7 +191,7 @@ void gv_dashboard_add_details(struct gv_report_memory *memory, const struct gv_a
         report->history = gv_history_report(memory, &parts->recorder->history, now_ms);
     }
     if (parts->shared->config->prefill_history_bytes > 0) {
-        report->prefill = gv_report_keep(memory, gv_prefill_report(query, now_ms));
+        report->prefill = gv_prefill_report(memory, query, now_ms);
     }
     report->sessions =
         gv_session_counts_report(memory, parts->shared->turn_log, gv_session_clock_now());

@@ -1,54 +1,67 @@
 /* targets.c - see targets.h. */
 #include "admin/dashboard/targets.h"
 
-#include "admin/verdict/tally.h"
+#include "grapevine/diagnosis/tally.h"
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/telemetry/attainment.h"
 #include "grapevine/proxy/usage_totals.h"
 
 #include <string.h>
 
-static void count_sums(json_t *counts, const struct gv_attainment_sums *sums)
+/* A count of 0 is left out of reports. */
+static void set_count(struct gv_maybe_count *count, uint64_t value)
 {
-#define COUNT(field, value)                                                                        \
-    gv_tally_count(counts, GV_REPORT_NAME(target_counts, field), (json_int_t)(value))
-    COUNT(met, sums->results[GV_TTFT_MET]);
-    COUNT(missed, sums->results[GV_TTFT_MISSED]);
-    COUNT(unknown, sums->results[GV_TTFT_UNKNOWN]);
-    if (sums->late_count > 0) {
-        COUNT(late, sums->late_count);
-        COUNT(queued, sums->queued_count);
-        COUNT(late_ms, sums->late_ms);
-        COUNT(queue_ms, sums->queue_ms);
-        COUNT(longest_ms, sums->longest_ms);
-    }
-#undef COUNT
+    *count = (struct gv_maybe_count){value, value > 0};
 }
 
-static void count_row(void *tally, const struct gv_attainment_row *row)
+static void count_sums(struct gv_report_tenant_targets *tenant,
+                       const struct gv_attainment_sums *sums)
 {
-    for (enum gv_target_source source = 0; source < GV_TARGET_SOURCE_COUNT; source++) {
-        const uint64_t *results = row->sums[source].results;
-        if (results[GV_TTFT_MET] + results[GV_TTFT_MISSED] + results[GV_TTFT_UNKNOWN] > 0) {
-            json_t *tenants =
-                gv_tally_part(gv_tally_part(tally, gv_target_source_name(source)), row->model);
+    if (tenant == nullptr) {
+        return;
+    }
+    struct gv_report_target_counts *counts = &tenant->counts;
+    set_count(&counts->met, counts->met.value + sums->results[GV_TTFT_MET]);
+    set_count(&counts->missed, counts->missed.value + sums->results[GV_TTFT_MISSED]);
+    set_count(&counts->unknown, counts->unknown.value + sums->results[GV_TTFT_UNKNOWN]);
+    set_count(&counts->late, counts->late.value + sums->late_count);
+    set_count(&counts->queued, counts->queued.value + sums->queued_count);
+    set_count(&counts->late_ms, counts->late_ms.value + sums->late_ms);
+    set_count(&counts->queue_ms, counts->queue_ms.value + sums->queue_ms);
+    if (sums->longest_ms > counts->longest_ms.value) {
+        set_count(&counts->longest_ms, sums->longest_ms);
+    }
+}
+
+struct counter {
+    struct gv_report_memory *memory;
+    struct gv_report_source_targets_list *tally;
+};
+
+static void count_row(void *owner, const struct gv_attainment_row *row)
+{
+    const struct counter *counter = owner;
+    struct gv_report_memory *memory = counter->memory;
+    for (enum gv_target_source i = 0; i < GV_TARGET_SOURCE_COUNT; i++) {
+        const uint64_t *results = row->sums[i].results;
+        if (results[GV_TTFT_MET] + results[GV_TTFT_MISSED] + results[GV_TTFT_UNKNOWN] == 0) {
+            continue;
+        }
+        struct gv_report_source_targets *source =
+            GV_TALLY_ENTRY(memory, counter->tally, gv_target_source_name(i));
+        struct gv_report_model_targets *model =
+            source != nullptr ? GV_TALLY_ENTRY(memory, &source->models, row->model) : nullptr;
+        if (model != nullptr) {
             /* The total comes first, so that it has room however many tenants there are. */
-            count_sums(gv_tally_part(tenants, ""), &row->sums[source]);
-            count_sums(gv_tally_part(tenants, row->tenant), &row->sums[source]);
+            count_sums(GV_TALLY_ENTRY(memory, &model->tenants, ""), &row->sums[i]);
+            count_sums(GV_TALLY_ENTRY(memory, &model->tenants, row->tenant), &row->sums[i]);
         }
     }
 }
 
-void gv_targets_take(json_t *tally)
+void gv_targets_take(struct gv_report_memory *memory, struct gv_report_source_targets_list *tally)
 {
-    gv_attainment_take(count_row, tally);
-}
-
-struct gv_report_source_targets_list gv_targets_report(struct gv_report_memory *memory,
-                                                       json_t *tally)
-{
-    json_t *json = json_pack("{s:O?}", GV_REPORT_NAME(part, attainment), tally);
-    return GV_REPORT_DECODE(memory, part, gv_report_keep(memory, json)).attainment;
+    gv_attainment_take(count_row, &(struct counter){memory, tally});
 }
 
 bool gv_targets_estimate(const struct gv_demand *demand, const char *model,

@@ -1,8 +1,7 @@
 /*
  * targets.h - the attainment of TTFT targets in the overview.
  *
- * Each node reports a tally (verdict/tally.h) of its window, {SOURCE: {MODEL: {TENANT: COUNTS}}},
- * in which the tenant "" is the model's total. Service thread.
+ * Each node reports the counts of its window, as a tally (diagnosis/tally.h). Service thread.
  */
 #ifndef GV_ADMIN_DASHBOARD_TARGETS_H
 #define GV_ADMIN_DASHBOARD_TARGETS_H
@@ -15,12 +14,8 @@
  * with the most misses are shown. */
 #define GV_TARGETS_TENANTS_SHOWN 20
 
-/** Move the proxy's latest results into such a tally. */
-void gv_targets_take(json_t *tally);
-
-/** Such a tally as a part of a report. */
-struct gv_report_source_targets_list gv_targets_report(struct gv_report_memory *memory,
-                                                       json_t *tally);
+/** Move the proxy's latest results into `tally`. */
+void gv_targets_take(struct gv_report_memory *memory, struct gv_report_source_targets_list *tally);
 
 /** The attainment of the overview, from that of one report or of all. `demand` may be NULL. */
 struct gv_report_attainment_list

@@ -6,12 +6,11 @@
 #include <math.h>
 #include <string.h>
 
-static const char *const kinds[GV_TOKEN_TIME_COUNT] = {"first", "between", "waiting"};
-
 void gv_token_times_read(struct gv_token_times *counts, const char *token,
                          const struct gv_metric *cell)
 {
-    double *buckets = counts->of[strcmp(token, kinds[1]) == 0];
+    double *buckets =
+        counts->of[strcmp(token, "between") == 0 ? GV_TOKEN_TIME_BETWEEN : GV_TOKEN_TIME_FIRST];
     for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
         buckets[i] = (double)gv_metric_bucket(cell, i);
     }
@@ -36,31 +35,42 @@ static double total_of(const double *buckets)
     return total;
 }
 
-json_t *gv_token_times_encode(const struct gv_token_times *counts)
+static struct gv_report_bucket_list report_buckets(struct gv_report_memory *memory,
+                                                   const double *counts)
 {
-    json_t *json = json_object();
-    for (size_t kind = 0; kind < GV_TOKEN_TIME_COUNT; kind++) {
-        if (kind == GV_TOKEN_TIME_WAITING && total_of(counts->of[kind]) <= 0) {
-            continue;
-        }
-        json_t *list = json_array();
-        for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
-            json_array_append_new(list, json_integer((json_int_t)counts->of[kind][i]));
-        }
-        json_object_set_new(json, kinds[kind], list);
+    struct gv_report_bucket_list buckets = {};
+    for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
+        const struct gv_report_bucket bucket = {(uint64_t)fmax(counts[i], 0)};
+        GV_REPORT_APPEND(memory, &buckets, &bucket);
     }
-    return json;
+    return buckets;
 }
 
-void gv_token_times_add_encoded(struct gv_token_times *times, const json_t *json, double factor)
+struct gv_report_token_times gv_token_times_report(struct gv_report_memory *memory,
+                                                   const struct gv_token_times *counts)
 {
-    for (size_t kind = 0; kind < GV_TOKEN_TIME_COUNT; kind++) {
-        const json_t *list = json_object_get(json, kinds[kind]);
-        for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
-            json_int_t count = json_integer_value(json_array_get(list, i));
-            times->of[kind][i] += count > 0 ? factor * (double)count : 0;
-        }
+    struct gv_report_token_times reported = {
+        .first = report_buckets(memory, counts->of[GV_TOKEN_TIME_FIRST]),
+        .between = report_buckets(memory, counts->of[GV_TOKEN_TIME_BETWEEN])};
+    if (total_of(counts->of[GV_TOKEN_TIME_WAITING]) > 0) {
+        reported.waiting = report_buckets(memory, counts->of[GV_TOKEN_TIME_WAITING]);
     }
+    return reported;
+}
+
+static void add_buckets(double *sums, const struct gv_report_bucket_list *more, double factor)
+{
+    for (size_t i = 0; i < more->count && i <= GV_FINE_BOUND_COUNT; i++) {
+        sums[i] += factor * (double)more->items[i].count;
+    }
+}
+
+void gv_token_times_add_reported(struct gv_token_times *times,
+                                 const struct gv_report_token_times *more, double factor)
+{
+    add_buckets(times->of[GV_TOKEN_TIME_FIRST], &more->first, factor);
+    add_buckets(times->of[GV_TOKEN_TIME_BETWEEN], &more->between, factor);
+    add_buckets(times->of[GV_TOKEN_TIME_WAITING], &more->waiting, factor);
 }
 
 /* -1: there are no counts. */

@@ -30,12 +30,13 @@ void gv_token_times_read(struct gv_token_times *counts, const char *token,
 void gv_token_times_add(struct gv_token_times *times, const struct gv_token_times *more,
                         double factor);
 
-/** {"first": [COUNT, ...], "between": [...], "waiting": [...]}, as nodes exchange them. A new
- * reference. */
-json_t *gv_token_times_encode(const struct gv_token_times *counts);
+/** The counts as nodes exchange them. */
+struct gv_report_token_times gv_token_times_report(struct gv_report_memory *memory,
+                                                   const struct gv_token_times *counts);
 
-/** Add `factor` times the encoded counts; values that are no counts are ignored. */
-void gv_token_times_add_encoded(struct gv_token_times *times, const json_t *json, double factor);
+/** Add `factor` times the counts of a report. */
+void gv_token_times_add_reported(struct gv_token_times *times,
+                                 const struct gv_report_token_times *more, double factor);
 
 /** Set the known percentiles in `traffic`. */
 void gv_token_times_describe(const struct gv_token_times *times, struct gv_report_traffic *traffic);

@@ -2,11 +2,12 @@
 #include "admin/dashboard/window.h"
 
 #include "admin/dashboard/targets.h"
-#include "admin/verdict/findings.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/diagnosis/tally.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/telemetry/wait_census.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define SERIES_MAX (2 * GV_WORKERS_MAX) /* with removed workers whose metrics still exist */
@@ -56,16 +57,14 @@ void gv_window_init(struct gv_window *window, uint64_t now_ms)
     gv_map_init(&window->models, GV_MEM_GENERAL, SERIES_MAX, secret);
     for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
         window->read_at_ms[i] = now_ms;
-        window->causes[i] = json_object();
-        window->targets[i] = json_object();
+        gv_report_memory_init(&window->steps[i].memory);
     }
 }
 
 void gv_window_deinit(struct gv_window *window)
 {
     for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
-        json_decref(window->causes[i]);
-        json_decref(window->targets[i]);
+        gv_report_memory_deinit(&window->steps[i].memory);
     }
     gv_map_deinit_with_values(&window->models, GV_MEM_GENERAL);
     gv_map_deinit_with_values(&window->workers, GV_MEM_GENERAL);
@@ -187,10 +186,36 @@ static struct gv_figures increase_of(const struct gv_window *window,
     return sum;
 }
 
+static void count_failure(struct gv_report_memory *memory, struct gv_report_faults *faults,
+                          const struct gv_failure_row *row)
+{
+    struct gv_report_failure_cause_list *causes = row->fault == GV_FAULT_SERVICE ? &faults->service
+                                                  : row->fault == GV_FAULT_CAPACITY
+                                                      ? &faults->capacity
+                                                      : &faults->client;
+    struct gv_report_failure_cause *cause = GV_TALLY_ENTRY(memory, causes, row->cause);
+    if (cause == nullptr) {
+        return;
+    }
+    char status[8];
+    (void)snprintf(status, sizeof status, "%u", row->status);
+    cause->failures.count += row->count;
+    gv_tally_count(memory, &cause->failures.statuses, status, row->count);
+    gv_tally_count(memory, &cause->failures.workers, row->worker, row->count);
+    gv_tally_count(memory, &cause->failures.senders, row->sender, row->count);
+    gv_tally_count(memory, &cause->failures.models, row->model, row->count);
+}
+
 static void take_tallies(struct gv_window *window)
 {
-    gv_findings_take_failures(window->causes[newest_of(window)]);
-    gv_targets_take(window->targets[newest_of(window)]);
+    struct gv_window_step *step = &window->steps[newest_of(window)];
+    uint32_t count;
+    struct gv_failure_row *rows = gv_failure_tally_take(&count);
+    for (uint32_t i = 0; i < count; i++) {
+        count_failure(&step->memory, &step->tallies.causes, &rows[i]);
+    }
+    gv_mem_free(GV_MEM_GENERAL, rows);
+    gv_targets_take(&step->memory, &step->tallies.attainment);
 }
 
 void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_ms)
@@ -214,96 +239,126 @@ void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_m
         struct model_times *model = value;
         model->readings[window->oldest] = model->now;
     }
-    json_object_clear(window->causes[window->oldest]);
-    json_object_clear(window->targets[window->oldest]);
+    gv_report_memory_clear(&window->steps[window->oldest].memory);
+    window->steps[window->oldest].tallies = (struct gv_report_part){};
     window->read_at_ms[window->oldest] = now_ms;
     window->oldest = (window->oldest + 1) % GV_WINDOW_STEPS;
 }
 
-/* Add the requests that wait now to the token times in `total` and in the encoded `models`. Returns
- * their tally, a new reference. */
-static json_t *add_waits(struct gv_token_times *total, json_t *models, uint64_t now_ms)
+static struct gv_report_model_waits describe_wait(struct gv_report_memory *memory,
+                                                  const struct gv_wait_row *row)
 {
-    uint32_t count;
-    struct gv_wait_row *rows = gv_wait_census_copy(now_ms, &count);
-    json_t *waits = json_object();
-    for (uint32_t row = 0; row < count; row++) {
-        const char *model = rows[row].group.model;
-        struct gv_token_times times = {{{0}}};
-        for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
-            times.of[GV_TOKEN_TIME_WAITING][i] = rows[row].buckets[i];
-        }
-        gv_token_times_add(total, &times, 1);
-        gv_token_times_add_encoded(&times, json_object_get(models, model), 1);
-        json_object_set_new(models, model, gv_token_times_encode(&times));
-        gv_findings_count_waits(waits, &rows[row]);
-    }
-    gv_mem_free(GV_MEM_GENERAL, rows);
+    struct gv_report_model_waits waits = {.model = gv_report_text(memory, row->group.model)};
+    struct gv_report_wait_counts counts = {.count = row->count, .longest_ms = row->longest_ms};
+    const struct gv_report_wait_counts **const places[GV_WAIT_PLACE_COUNT] = {
+        [GV_WAIT_AT_LIMIT] = &waits.places.limit,
+        [GV_WAIT_AT_NODE] = &waits.places.node,
+        [GV_WAIT_AT_ENGINE] = &waits.places.engine,
+        [GV_WAIT_FOR_WHOLE] = &waits.places.whole};
+    gv_tally_count(memory, &counts.senders, row->group.sender, row->count);
+    *places[row->group.place] = GV_REPORT_COPY(memory, &counts);
     return waits;
 }
 
-static json_t *sum_steps(const struct gv_window *window, json_t *const tallies[GV_WINDOW_STEPS])
+/* Add `times` to those of a model, and to `total`. */
+static void add_token_times(struct gv_report_memory *memory,
+                            struct gv_report_model_token_times_list *models, const char *name,
+                            struct gv_token_times *times, struct gv_token_times *total)
 {
-    json_t *sum = json_object();
-    /* The newest step comes first, so that its names are kept if there are too many. */
-    for (uint32_t i = GV_WINDOW_STEPS; i-- > 0;) {
-        gv_tally_add(sum, tallies[(window->oldest + i) % GV_WINDOW_STEPS]);
+    struct gv_report_model_token_times *model = GV_REPORT_FIND(*models, model, name);
+    gv_token_times_add(total, times, 1);
+    if (model != nullptr) {
+        gv_token_times_add_reported(times, &model->times, 1);
+        model->times = gv_token_times_report(memory, times);
+    } else {
+        const struct gv_report_model_token_times first = {gv_report_string(memory, name),
+                                                          gv_token_times_report(memory, times)};
+        GV_REPORT_APPEND(memory, models, &first);
     }
-    return sum;
 }
 
-static void set_token_times(struct gv_report_memory *memory, const struct gv_window *window,
-                            struct gv_report_part *report, uint64_t now_ms)
+static const char *copy_key(struct gv_report_memory *memory, struct gv_slice key)
+{
+    return gv_report_print(memory, "%.*s", (int)key.len, (const char *)key.data);
+}
+
+/* A report with the token times of the window, and with each group of requests that waits now. */
+static struct gv_report_part report_times(struct gv_report_memory *memory,
+                                          const struct gv_window *window, uint64_t now_ms)
 {
     struct gv_slice name;
     void *value;
-    struct gv_token_times total = {{{0}}};
-    json_t *models = json_object();
+    struct gv_report_part report = {};
+    struct gv_token_times total = {};
     for (size_t at = 0; gv_map_next(&window->models, &at, &name, &value);) {
         const struct model_times *model = value;
         struct gv_token_times times = model->now;
         gv_token_times_add(&times, &model->readings[window->oldest], -1);
-        gv_token_times_add(&total, &times, 1);
-        json_object_setn_new(models, (const char *)name.data, name.len,
-                             gv_token_times_encode(&times));
+        add_token_times(memory, &report.model_token_times, copy_key(memory, name), &times, &total);
     }
-    report->waits = gv_report_keep(memory, add_waits(&total, models, now_ms));
-    report->token_times = gv_report_keep(memory, gv_token_times_encode(&total));
-    report->model_token_times = gv_report_keep(memory, models);
+    uint32_t count;
+    struct gv_wait_row *rows = gv_wait_census_copy(now_ms, &count);
+    for (uint32_t row = 0; row < count; row++) {
+        struct gv_report_model_waits waits = describe_wait(memory, &rows[row]);
+        struct gv_token_times times = {};
+        for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
+            times.of[GV_TOKEN_TIME_WAITING][i] = rows[row].buckets[i];
+        }
+        add_token_times(memory, &report.model_token_times, rows[row].group.model, &times, &total);
+        GV_REPORT_APPEND(memory, &report.waits, &waits);
+    }
+    gv_mem_free(GV_MEM_GENERAL, rows);
+    report.token_times = gv_token_times_report(memory, &total);
+    return report;
 }
 
-struct gv_report_part gv_window_report(struct gv_report_memory *memory, struct gv_window *window,
-                                       uint64_t now_ms)
+static void set_counts(struct gv_report_memory *memory, const struct gv_window *window,
+                       struct gv_report_part *report)
 {
     struct gv_slice url;
     void *series;
-    read_metrics(window);
     struct gv_figures total = increase_of(window, &window->node);
-    json_t *workers = json_object();
-    take_tallies(window);
-    json_t *causes = sum_steps(window, window->causes);
     /* The metrics of workers count a 401 among the rejections. */
-    const json_t *refusing = json_object_get(
-        json_object_get(json_object_get(causes, "service"), "engine_key"), "workers");
+    const struct gv_report_failure_cause *refused =
+        GV_REPORT_FIND(report->causes.service, name, "engine_key");
     for (size_t at = 0; gv_map_next(&window->workers, &at, &url, &series);) {
         struct gv_figures counts = increase_of(window, series);
-        counts.of[GV_FIGURE_FAILED] +=
-            json_number_value(json_object_getn(refusing, (const char *)url.data, url.len));
+        struct gv_report_worker_counts worker = {.url = copy_key(memory, url)};
+        if (refused != nullptr) {
+            counts.of[GV_FIGURE_FAILED] +=
+                (double)gv_report_count_of(&refused->failures.workers, worker.url);
+        }
         /* Tokens are counted by worker only. */
         for (size_t i = GV_FIGURE_INPUT_TOKENS; i <= GV_FIGURE_CACHED_TOKENS; i++) {
             total.of[i] += counts.of[i];
         }
         if (counts.of[GV_FIGURE_REQUESTS] > 0) {
-            json_object_setn_new(workers, (const char *)url.data, url.len,
-                                 gv_figures_encode(&counts));
+            worker.counts = gv_figures_report(memory, &counts);
+            GV_REPORT_APPEND(memory, &report->workers, &worker);
         }
     }
-    struct gv_report_part report = {.window_ms = now_ms - window->read_at_ms[window->oldest],
-                                    .counts = gv_report_keep(memory, gv_figures_encode(&total)),
-                                    .workers = gv_report_keep(memory, workers),
-                                    .causes = gv_report_keep(memory, causes)};
-    report.attainment =
-        gv_targets_report(memory, gv_report_keep(memory, sum_steps(window, window->targets)));
-    set_token_times(memory, window, &report, now_ms);
+    report->counts = gv_figures_report(memory, &total);
+}
+
+struct gv_report_part gv_window_report(struct gv_report_memory *memory, struct gv_window *window,
+                                       uint64_t now_ms)
+{
+    read_metrics(window);
+    take_tallies(window);
+    struct gv_report_part parts[1 + GV_WINDOW_STEPS] = {report_times(memory, window, now_ms)};
+    /* The newest step comes first, so that its names are kept if there are too many. */
+    for (uint32_t i = 1; i <= GV_WINDOW_STEPS; i++) {
+        parts[i] = window->steps[(window->oldest + GV_WINDOW_STEPS - i) % GV_WINDOW_STEPS].tallies;
+    }
+    struct gv_report_part report = gv_tally_merge(
+        memory, &(struct gv_report_part_list){.items = parts, .count = 1 + GV_WINDOW_STEPS});
+    GV_EACH (source, report.attainment) {
+        GV_TALLY_CUT(&source->models);
+        GV_EACH (model, source->models) {
+            GV_TALLY_CUT(&model->tenants);
+        }
+    }
+    report.window_ms = now_ms - window->read_at_ms[window->oldest];
+    set_counts(memory, window, &report);
     return report;
 }

@@ -21,12 +21,17 @@ struct gv_window_series {
     bool has_metrics;                            /* at the present reading */
 };
 
+/* The failures and the TTFT targets since a reading, which no metric has in such detail. */
+struct gv_window_step {
+    struct gv_report_memory memory;
+    struct gv_report_part tallies;
+};
+
 struct gv_window {
     struct gv_map workers; /* owned; URL -> struct gv_window_series, of workers that had requests */
     struct gv_window_series node;
-    struct gv_map models;             /* owned; name -> the readings of its token times */
-    json_t *causes[GV_WINDOW_STEPS];  /* owned; the tally of failures since each reading */
-    json_t *targets[GV_WINDOW_STEPS]; /* owned; the same for targets.h */
+    struct gv_map models; /* owned; name -> the readings of its token times */
+    struct gv_window_step steps[GV_WINDOW_STEPS];
     uint64_t read_at_ms[GV_WINDOW_STEPS];
     uint32_t oldest; /* index of a reading */
 };
@@ -37,8 +42,7 @@ void gv_window_deinit(struct gv_window *window);
 /** Call it often; it takes a reading when a step of `length_ms` has passed. */
 void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_ms);
 
-/** A report that has only the window's fields. Its counts are those of gv_figures_encode() and
- * gv_token_times_encode(). Its causes and waits are the tallies of verdict/findings.h. */
+/** A report that has only the window's fields. It borrows from `window` until the next tick. */
 struct gv_report_part gv_window_report(struct gv_report_memory *memory, struct gv_window *window,
                                        uint64_t now_ms);
 

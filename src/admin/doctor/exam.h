@@ -8,7 +8,7 @@
 #ifndef GV_ADMIN_DOCTOR_EXAM_H
 #define GV_ADMIN_DOCTOR_EXAM_H
 
-#include "admin/verdict/findings.h"
+#include "admin/observers/observers.h"
 #include "grapevine/api/inquiry.h"
 #include "grapevine/api/usage.h"
 #include "grapevine/engines/engine.h"

@@ -40,7 +40,7 @@ void gv_exam_read_models(struct gv_exam *exam)
 
 /* ---- ranks and sleep ---- */
 
-/* These are only notes. Each node reports what is a fault itself; see verdict/ranks.c. */
+/* These are only notes. Each node reports what is a fault itself; see observers/ranks.c. */
 static void judge_ranks(struct gv_exam *exam)
 {
     const struct gv_worker *worker = exam->own.worker;

@@ -4,7 +4,7 @@
  */
 #include "admin/api/providers_api.h"
 #include "admin/doctor/doctor.h"
-#include "admin/verdict/findings.h"
+#include "admin/observers/observers.h"
 #include "grapevine/admin/discovery.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"

@@ -1,17 +1,11 @@
-/*
- * prefill_report.c - see prefill_report.h.
- *
- * A report is {"models": {MODEL: SUMS}, "senders": {NAMES: SUMS}, "sender_count": N}, where N
- * includes the senders that are left out. SUMS is an array in the order of enum gv_prefill_sum.
- * NAMES are those of enum gv_prefill_name, printable and each ended by a line feed.
- */
+/* prefill_report.c - see prefill_report.h. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* FNM_CASEFOLD */
 #endif
 
 #include "admin/prefill/prefill_report.h"
 
-#include "admin/prefill/prefill_findings.h"
+#include "admin/prefill/prefill_sums.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/base/map.h"
 #include "grapevine/net/loop.h"
@@ -75,17 +69,20 @@ static int compare_lines(const void *left, const void *right)
     return difference != 0 ? (difference > 0) - (difference < 0) : strcmp(a->name, b->name);
 }
 
-/* The worst `count_max` lines in their order, then NULL. The caller frees the array. */
-static const struct line **worst_of(const struct gv_map *table, size_t count_max)
+/* The worst `count_max` lines in their order, then NULL. */
+static const struct line **worst_of(struct gv_report_memory *memory, const struct gv_map *table,
+                                    size_t count_max)
 {
-    const struct line **lines = gv_mem_new(GV_MEM_GENERAL, (table->count + 1) * sizeof(void *));
-    if (lines != NULL) {
-        for (size_t i = 0, cursor = 0; i < table->count; i++) {
-            lines[i] = gv_map_next_value(table, &cursor);
-        }
-        qsort((void *)lines, table->count, sizeof(void *), compare_lines);
-        lines[table->count < count_max ? table->count : count_max] = NULL;
+    static const struct line *none;
+    const struct line **lines = gv_report_take(memory, (table->count + 1) * sizeof(void *));
+    if (lines == nullptr) {
+        return &none;
     }
+    for (size_t i = 0, cursor = 0; i < table->count; i++) {
+        lines[i] = gv_map_next_value(table, &cursor);
+    }
+    qsort((void *)lines, table->count, sizeof(void *), compare_lines);
+    lines[table->count < count_max ? table->count : count_max] = nullptr;
     return lines;
 }
 
@@ -111,38 +108,47 @@ static void deinit_tables(struct tables *tables)
 
 /* ---- the senders that a query seeks ---- */
 
-static struct gv_prefill_sender sender_of(const struct line *line)
+/* Only the names. A sender is called by its tenant, or else by its key or its program, and its
+ * address: "curl at 10.0.0.7". */
+static struct gv_report_prefill_sender sender_of(struct gv_report_memory *memory,
+                                                 const struct line *line)
 {
-    struct gv_prefill_sender sender;
+    const char *names[GV_PREFILL_NAME_COUNT];
     const char *rest = line->name;
     for (uint32_t i = 0; i < GV_PREFILL_NAME_COUNT; i++) {
         size_t len = strcspn(rest, "\n");
-        sender.names[i] = gv_slice_of(rest, len);
+        names[i] = gv_report_print(memory, "%.*s", (int)len, rest);
         rest += len + (rest[len] != '\0');
+    }
+    struct gv_report_prefill_sender sender = {.name = names[GV_PREFILL_TENANT],
+                                              .tenant = names[GV_PREFILL_TENANT],
+                                              .key = names[GV_PREFILL_KEY],
+                                              .client = names[GV_PREFILL_CLIENT],
+                                              .address = names[GV_PREFILL_ADDRESS],
+                                              .model = names[GV_PREFILL_MODEL]};
+    if (sender.tenant[0] == '\0') {
+        const char *client = sender.key[0] != '\0' ? sender.key : sender.client;
+        const char *at = client[0] != '\0' && sender.address[0] != '\0' ? " at " : "";
+        sender.name = gv_report_print(memory, "%s%s%s", client, at, sender.address);
     }
     return sender;
 }
 
-/* This is the rule of vinectl's --filter. `name` is moved. */
-static bool matches(const char *pattern, json_t *name)
+/* This is the rule of vinectl's --filter. */
+static bool matches(const char *pattern, const char *name)
 {
-    const char *text = json_string_value(name);
-    bool is_match =
-        text != NULL && (strcmp(pattern, text) == 0 || fnmatch(pattern, text, FNM_CASEFOLD) == 0);
-    json_decref(name);
-    return is_match;
+    return strcmp(pattern, name) == 0 || fnmatch(pattern, name, FNM_CASEFOLD) == 0;
 }
 
-static void mark_sought(struct gv_map *senders, const char *pattern)
+static void mark_sought(struct gv_report_memory *memory, struct gv_map *senders,
+                        const char *pattern)
 {
     for (size_t i = 0, cursor = 0; i < senders->count && pattern[0] != '\0'; i++) {
         struct line *line = gv_map_next_value(senders, &cursor);
-        const struct gv_prefill_sender sender = sender_of(line);
-        line->is_sought = matches(pattern, gv_prefill_sender_name(&sender));
-        for (uint32_t j = 0; j < GV_PREFILL_NAME_COUNT && !line->is_sought; j++) {
-            struct gv_slice name = sender.names[j];
-            line->is_sought = matches(pattern, json_stringn((const char *)name.data, name.len));
-        }
+        struct gv_report_prefill_sender sender = sender_of(memory, line);
+        line->is_sought = matches(pattern, sender.name) || matches(pattern, sender.model) ||
+                          matches(pattern, sender.tenant) || matches(pattern, sender.key) ||
+                          matches(pattern, sender.client) || matches(pattern, sender.address);
     }
 }
 
@@ -178,22 +184,24 @@ static void on_sender(void *owner, const struct gv_prefill_sender *sender,
     gv_buf_deinit(&names);
 }
 
-static json_t *encode(const struct gv_map *table, size_t count_max)
+static struct gv_report_prefill_line_list report_table(struct gv_report_memory *memory,
+                                                       const struct gv_map *table, size_t count_max)
 {
-    const struct line **lines = worst_of(table, count_max);
-    json_t *json = json_object();
-    for (size_t i = 0; lines != NULL && lines[i] != NULL; i++) {
-        json_t *sums = json_array();
-        for (uint32_t j = 0; j < GV_PREFILL_SUM_COUNT; j++) {
-            json_array_append_new(sums, json_real(lines[i]->sums.of[j]));
+    struct gv_report_prefill_line_list reported = {};
+    for (const struct line **line = worst_of(memory, table, count_max); *line != nullptr; line++) {
+        struct gv_report_prefill_line one = {.name = gv_report_string(memory, (*line)->name)};
+        for (uint32_t i = 0; i < GV_PREFILL_SUM_COUNT; i++) {
+            GV_REPORT_APPEND(memory, &one.sums,
+                             &(struct gv_report_prefill_sum){(*line)->sums.of[i]});
         }
-        json_object_set_new(json, lines[i]->name, sums);
+        GV_REPORT_APPEND(memory, &reported, &one);
     }
-    gv_mem_free(GV_MEM_GENERAL, (void *)lines);
-    return json;
+    return reported;
 }
 
-json_t *gv_prefill_report(const struct gv_prefill_query *query, uint64_t now_ms)
+const struct gv_report_prefill_part *gv_prefill_report(struct gv_report_memory *memory,
+                                                       const struct gv_prefill_query *query,
+                                                       uint64_t now_ms)
 {
     struct tables tables;
     uint32_t window = 0;
@@ -202,39 +210,27 @@ json_t *gv_prefill_report(const struct gv_prefill_query *query, uint64_t now_ms)
     }
     init_tables(&tables, query->window_s);
     gv_prefill_totals_each(window, now_ms, on_sender, &tables);
-    mark_sought(&tables.senders, query->sender);
-    json_t *report = json_pack("{s:o, s:o, s:I}", "models", encode(&tables.models, SIZE_MAX),
-                               "senders", encode(&tables.senders, tables.senders_max),
-                               "sender_count", (json_int_t)tables.senders.count);
+    mark_sought(memory, &tables.senders, query->sender);
+    const struct gv_report_prefill_part report = {
+        .models = report_table(memory, &tables.models, SIZE_MAX),
+        .senders = report_table(memory, &tables.senders, tables.senders_max),
+        .sender_count = tables.senders.count};
     deinit_tables(&tables);
-    return report;
+    return GV_REPORT_COPY(memory, &report);
 }
 
 /* ---- the sum of all reports ---- */
 
-static void decode(struct gv_map *table, json_t *json)
+static void add_reported(struct gv_map *table, const struct gv_report_prefill_line_list *lines)
 {
-    const char *name;
-    const json_t *array;
-    json_object_foreach(json, name, array)
-    {
-        struct gv_prefill_sums sums;
-        for (uint32_t i = 0; i < GV_PREFILL_SUM_COUNT; i++) {
-            double sum = json_number_value(json_array_get(array, i));
+    GV_EACH (line, *lines) {
+        struct gv_prefill_sums sums = {};
+        for (size_t i = 0; i < line->sums.count && i < GV_PREFILL_SUM_COUNT; i++) {
+            double sum = line->sums.items[i].value;
             sums.of[i] = sum > 0 && sum < SUM_MAX ? sum : 0;
         }
-        add_line(table, gv_slice_text(name), &sums);
+        add_line(table, gv_slice_text(line->name), &sums);
     }
-}
-
-static struct gv_report_prefill_sender describe_sender(struct gv_report_memory *memory,
-                                                       const struct tables *tables,
-                                                       const struct line *line)
-{
-    const struct gv_prefill_sender sender = sender_of(line);
-    const struct line *model = gv_map_find(&tables->models, sender.names[GV_PREFILL_MODEL]);
-    return gv_prefill_describe_sender(memory, &sender, &line->sums,
-                                      &(model != NULL ? model : line)->sums);
 }
 
 /* Nodes may have left out the same senders or different ones, so the count of senders is a lower
@@ -244,12 +240,16 @@ static struct gv_report_prefill add_reports(struct tables *tables,
 {
     struct gv_report_prefill prefill = {};
     GV_EACH (report, *reports) {
-        json_int_t own = json_integer_value(json_object_get(report->prefill, "sender_count"));
-        decode(&tables->models, json_object_get(report->prefill, "models"));
-        decode(&tables->senders, json_object_get(report->prefill, "senders"));
-        prefill.node_count += report->prefill != nullptr;
-        prefill.sender_count =
-            own > (json_int_t)prefill.sender_count ? (uint64_t)own : prefill.sender_count;
+        const struct gv_report_prefill_part *part = report->prefill;
+        if (part == nullptr) {
+            continue;
+        }
+        add_reported(&tables->models, &part->models);
+        add_reported(&tables->senders, &part->senders);
+        prefill.node_count += 1;
+        if (part->sender_count > prefill.sender_count) {
+            prefill.sender_count = part->sender_count;
+        }
     }
     if (tables->senders.count > prefill.sender_count) {
         prefill.sender_count = tables->senders.count;
@@ -266,20 +266,21 @@ struct gv_report_prefill gv_prefill_describe(struct gv_report_memory *memory,
     init_tables(&tables, query->window_s);
     struct gv_report_prefill prefill = add_reports(&tables, reports);
     prefill.window_secs = query->window_s > 0 ? query->window_s : gv_prefill_windows_s[0];
-    const struct line **lines = worst_of(&tables.models, SIZE_MAX);
-    for (size_t i = 0; lines != NULL && lines[i] != NULL; i++) {
+    const struct line **lines = worst_of(memory, &tables.models, SIZE_MAX);
+    for (size_t i = 0; lines[i] != nullptr; i++) {
         struct gv_report_prefill_model model =
             gv_prefill_describe_model(memory, lines[i]->name, &lines[i]->sums);
         GV_REPORT_APPEND(memory, &prefill.models, &model);
     }
-    gv_mem_free(GV_MEM_GENERAL, (void *)lines);
-    mark_sought(&tables.senders, query->sender);
-    lines = worst_of(&tables.senders, tables.senders_max);
-    for (size_t i = 0; lines != NULL && lines[i] != NULL; i++) {
-        struct gv_report_prefill_sender sender = describe_sender(memory, &tables, lines[i]);
+    mark_sought(memory, &tables.senders, query->sender);
+    lines = worst_of(memory, &tables.senders, tables.senders_max);
+    for (size_t i = 0; lines[i] != nullptr; i++) {
+        struct gv_report_prefill_sender sender = sender_of(memory, lines[i]);
+        const struct line *model = gv_map_find(&tables.models, gv_slice_text(sender.model));
+        gv_prefill_describe_sender(memory, &sender, &lines[i]->sums,
+                                   &(model != nullptr ? model : lines[i])->sums);
         GV_REPORT_APPEND(memory, &prefill.senders, &sender);
     }
-    gv_mem_free(GV_MEM_GENERAL, (void *)lines);
     deinit_tables(&tables);
     return prefill;
 }
@@ -287,8 +288,7 @@ struct gv_report_prefill gv_prefill_describe(struct gv_report_memory *memory,
 struct gv_report_prefill gv_prefill_local(struct gv_report_memory *memory, uint64_t now_ms)
 {
     const struct gv_prefill_query query = {.window_s = 0};
-    struct gv_report_part own = {.prefill =
-                                     gv_report_keep(memory, gv_prefill_report(&query, now_ms))};
+    struct gv_report_part own = {.prefill = gv_prefill_report(memory, &query, now_ms)};
     return gv_prefill_describe(memory, &(struct gv_report_part_list){.items = &own, .count = 1},
                                &query);
 }

@@ -3,7 +3,7 @@
  *
  * Each node reports the sums of its models and of its worst senders
  * (proxy/attribution/prefill_totals.h). The node that is asked adds the reports up, and
- * prefill_findings.h says what the sums mean. A report of another node may lack anything. Service
+ * diagnosis/prefill.h says what the sums mean. A report of another node may lack anything. Service
  * thread.
  */
 #ifndef GV_ADMIN_PREFILL_REPORT_H
@@ -35,8 +35,10 @@ struct gv_prefill_query {
 /** Read the value of `prefill_secs`. false: it is the length of no window. */
 bool gv_prefill_parse_window(const char *text, uint32_t *window_s);
 
-/** This node's report. A new reference, or NULL. */
-json_t *gv_prefill_report(const struct gv_prefill_query *query, uint64_t now_ms);
+/** This node's report; NULL without memory. */
+const struct gv_report_prefill_part *gv_prefill_report(struct gv_report_memory *memory,
+                                                       const struct gv_prefill_query *query,
+                                                       uint64_t now_ms);
 
 /** The prefill of an overview, from the reports that have one. */
 struct gv_report_prefill gv_prefill_describe(struct gv_report_memory *memory,

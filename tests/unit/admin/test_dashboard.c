@@ -2,7 +2,6 @@
  * test_dashboard.c - the arithmetic of the dashboard: its window, percentiles and alarms.
  */
 #include "admin/admin_internal.h"
-#include "admin/dashboard/alarms.h"
 #include "admin/dashboard/window.h"
 #include "grapevine/base/metric.h"
 #include "reports.h"
@@ -10,11 +9,6 @@
 
 #include <stdio.h>
 #include <string.h>
-
-static double number(const json_t *json, const char *name)
-{
-    return json_number_value(json_object_get(json, name));
-}
 
 /* ---- the window ---- */
 
@@ -36,9 +30,9 @@ static int requests_at(struct gv_window *window, uint64_t now_ms)
 {
     gv_window_tick(window, 60000, now_ms);
     struct gv_report_part report = gv_window_report(memory(), window, now_ms);
-    double seen = number(json_object_get(report.workers, "w"), "requests");
+    const struct gv_report_worker_counts *worker = GV_REPORT_FIND(report.workers, url, "w");
     CU_ASSERT_EQUAL(report.window_ms, now_ms < 60000 ? now_ms : 50000 + now_ms % 10000);
-    return (int)seen;
+    return worker != nullptr ? (int)gv_report_count_of(&worker->counts, "requests") : 0;
 }
 
 static void requests_leave_the_window_when_its_time_is_over(void)
@@ -91,13 +85,14 @@ static void metrics_of_removed_workers_go_without_a_scrape(void)
 
 static void percentiles_are_interpolated_in_their_bucket(void)
 {
-    json_t *counts = json_pack("{s:i, s:i, s:i}", "100ms", 40, "200ms", 40, "longer", 20);
-    struct gv_figures figures = gv_figures_decode(counts);
+    struct gv_report_named_count counts[] = {
+        {"longer", 20}, {"100ms", 40}, {"new", 9}, {"200ms", 40}};
+    struct gv_figures figures =
+        gv_figures_of(&(struct gv_report_named_count_list){.items = counts, .count = 4});
     struct gv_report_traffic traffic = gv_figures_describe(memory(), &figures);
     CU_ASSERT_DOUBLE_EQUAL(traffic.first_token_p50_ms.value, 125, 1e-9);
     CU_ASSERT_DOUBLE_EQUAL(traffic.first_token_p95_ms.value, 600000, 1e-9);
     CU_ASSERT_FALSE(traffic.hit_rate.is_known);
-    json_decref(counts);
 }
 
 static void buckets_have_the_names_of_the_bounds_of_the_metrics(void)
@@ -109,9 +104,8 @@ static void buckets_have_the_names_of_the_bounds_of_the_metrics(void)
         snprintf(name, sizeof name, "%g%s", bound < 1 ? 1000 * bound : bound,
                  bound < 1 ? "ms" : "s");
         figures.of[GV_FIGURE_FIRST_TOKEN + i] = 1;
-        json_t *json = gv_figures_encode(&figures);
-        CU_ASSERT_EQUAL(number(json, name), 1);
-        json_decref(json);
+        struct gv_report_named_count_list counts = gv_figures_report(memory(), &figures);
+        CU_ASSERT_EQUAL(gv_report_count_of(&counts, name), 1);
     }
 }
 
@@ -126,15 +120,12 @@ static const char *summary_of(const char *node, const char *first, const char *s
     json_t *json = json_pack("{s:[{s:s}], s:[{s:s, s:[{s:s}, {s:s}]}]}", "nodes", "state", node,
                              "groups", "model", "m", "workers", "state", first, "state", second);
     struct gv_report_overview overview = DECODED(overview, json);
-    struct gv_symptoms symptoms;
-    struct gv_report_part report =
-        DECODED(part, json_pack("{s:o, s:{s:{s:{s:i}}}}", "counts", gv_figures_encode(&figures),
-                                "causes", "service", "cut", "count", (int)failed));
-    gv_symptoms_init(&symptoms, memory());
-    struct gv_report_surveyed_node_list surveyed_nodes = surveyed(json_object_get(json, "nodes"));
-    gv_symptoms_add(&symptoms, &report);
-    gv_alarms_summarize(memory(), &overview, &surveyed_nodes, &figures, &symptoms);
-    gv_symptoms_deinit(&symptoms);
+    struct gv_report_part_list reports = reports_with(
+        "causes", json_pack("[{s:{s:{s:i}}}]", "service", "cut", "count", (int)failed));
+    reports.items[0].counts = gv_figures_report(memory(), &figures);
+    struct gv_symptoms symptoms = gv_figures_symptoms(memory(), &reports, &figures);
+    struct gv_report_surveyed_node_list nodes = surveyed(json_object_get(json, "nodes"));
+    gv_alarms_summarize(memory(), &overview, &nodes, &symptoms);
     snprintf(text, sizeof text, "%s", overview.state);
     GV_EACH (alarm, overview.alarms) {
         snprintf(text + strlen(text), sizeof text - strlen(text), " %s:%d", alarm->level,

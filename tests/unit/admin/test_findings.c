@@ -1,9 +1,7 @@
 /*
  * test_findings.c - whose fault a failure is, when it changes the verdict, and how waits count.
  */
-#include "admin/dashboard/alarms.h"
-#include "admin/dashboard/token_times.h"
-#include "admin/verdict/findings.h"
+#include "admin/dashboard/window.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/proxy/telemetry/wait_census.h"
 #include "proxy/telemetry/access_log.h"
@@ -31,29 +29,41 @@ static struct gv_access_record problem_of(enum gv_problem problem)
     return record;
 }
 
+/* The report of a node with the failures since the last call, as other nodes read it. */
+static struct gv_report_part take_report(void)
+{
+    struct gv_window window;
+    gv_window_init(&window, 0);
+    struct gv_report_part report = gv_window_report(memory(), &window, 0);
+    json_t *json = GV_REPORT_ENCODE(memory(), part, &report);
+    gv_window_deinit(&window);
+    return DECODED(part, json);
+}
+
 /* "LEVEL KIND" of the finding when `count` of `total` requests end so; "" without one. */
 static const char *judge(struct gv_access_record record, unsigned count, unsigned total)
 {
-    static char text[64];
-    json_t *causes = json_object();
-    struct gv_findings *findings = &(struct gv_findings){.memory = memory()};
     for (unsigned i = 0; i < count; i++) {
         gv_failure_tally_add(&record, now_ms);
     }
-    gv_findings_take_failures(causes);
-    bool is_failing = gv_findings_of_failures(
-        findings, causes, total,
-        json_object_get(causes, "service") != NULL ? (double)count / total : 0);
-    const struct gv_report_finding *found = gv_findings_by_severity(findings).items;
-    CU_ASSERT_EQUAL(is_failing, found != nullptr && gv_severity_of(found) == GV_SEVERITY_CRITICAL);
-    text[0] = '\0';
-    if (found != NULL) {
-        (void)snprintf(text, sizeof text, "%s %s", found->level, found->kind);
-        GV_ASSERT_CONTAINS(found->culprit, "tenant t\\");
-        GV_ASSERT_LACKS(found->remedy, "newest version");
+    struct gv_report_part report = take_report();
+    const struct gv_figures counts = {
+        {[GV_FIGURE_REQUESTS] = total,
+         [GV_FIGURE_FAILED] = report.causes.service.is_known ? count : 0}};
+    report.counts = gv_figures_report(memory(), &counts);
+    struct gv_symptoms symptoms = gv_figures_symptoms(
+        memory(), &(struct gv_report_part_list){.items = &report, .count = 1}, &counts);
+    struct gv_findings findings = {.memory = memory()};
+    bool is_failing = gv_findings_of_failures(&findings, &symptoms);
+    if (findings.list.count == 0) {
+        CU_ASSERT_FALSE(is_failing);
+        return "";
     }
-    json_decref(causes);
-    return text;
+    const struct gv_report_finding *found = &findings.list.items[0].finding;
+    CU_ASSERT_EQUAL(is_failing, gv_severity_of(found) == GV_SEVERITY_CRITICAL);
+    GV_ASSERT_CONTAINS(gv_or_empty(found->culprit), "tenant t\\");
+    GV_ASSERT_LACKS(found->remedy, "newest version");
+    return gv_report_print(memory(), "%s %s", found->level, found->kind);
 }
 
 static void the_fault_follows_the_outcome_in_every_api(void)
@@ -131,7 +141,6 @@ static void levels_change_at_their_shares_and_counts(void)
 
 static void failures_beyond_the_limits_count_without_names(void)
 {
-    json_t *causes = json_object();
     struct gv_access_record record = record_of(200, GV_OUTCOME_CUT);
     char name[16];
     record.tenant = name;
@@ -139,12 +148,35 @@ static void failures_beyond_the_limits_count_without_names(void)
         (void)snprintf(name, sizeof name, "%u", i);
         gv_failure_tally_add(&record, now_ms);
     }
-    gv_findings_take_failures(causes);
-    const json_t *cut = json_object_get(json_object_get(causes, "service"), "cut");
-    CU_ASSERT_EQUAL(gv_tally_get(cut, "count"), 1000);
-    CU_ASSERT_EQUAL(gv_tally_get(json_object_get(cut, "workers"), "w"), GV_FAILURE_ROWS_MAX);
-    CU_ASSERT_EQUAL(json_object_size(json_object_get(cut, "senders")), GV_TALLY_MEMBERS_MAX);
-    json_decref(causes);
+    struct gv_report_part report = take_report();
+    const struct gv_report_failure_cause *cut = GV_REPORT_FIND(report.causes.service, name, "cut");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(cut);
+    CU_ASSERT_EQUAL(cut->failures.count, 1000);
+    CU_ASSERT_EQUAL(gv_report_count_of(&cut->failures.workers, "w"), GV_FAILURE_ROWS_MAX);
+    CU_ASSERT_EQUAL(cut->failures.senders.count, GV_TALLY_MEMBERS_MAX);
+}
+
+static void steps_add_up_and_keep_the_newest_names(void)
+{
+    struct gv_window window;
+    struct gv_access_record record = record_of(200, GV_OUTCOME_CUT);
+    gv_window_init(&window, 0);
+    for (unsigned i = 0; i < 200; i++) {
+        record.tenant = gv_report_print(memory(), "%u", i);
+        gv_failure_tally_add(&record, now_ms);
+        gv_window_tick(&window, 60000, i < 99 ? 0 : 10000);
+    }
+    struct gv_report_part report = gv_window_report(memory(), &window, 10000);
+    CU_ASSERT_EQUAL_FATAL(report.causes.service.count, 1);
+    const struct gv_report_failure_counts *failures = &report.causes.service.items[0].failures;
+    CU_ASSERT_EQUAL(gv_report_count_of(&failures->workers, "w"), 200);
+    CU_ASSERT_STRING_EQUAL(gv_tally_leaders(memory(), &failures->senders, 0),
+                           "tenant 100, tenant 101, tenant 102 and at least 125 more");
+    for (uint64_t at_ms = 20000; at_ms <= 70000; at_ms += 10000) {
+        gv_window_tick(&window, 60000, at_ms);
+    }
+    CU_ASSERT_EQUAL(gv_window_report(memory(), &window, 70000).causes.service.count, 0);
+    gv_window_deinit(&window);
 }
 
 static void the_census_counts_every_request_for_one_second(void)
@@ -192,14 +224,14 @@ static void a_few_changes_at_one_node_stand_for_those_at_all(void)
     } rows[] = {{3, 1, 0}, {3, 3, 1}, {2, 2, 0}, {2, 3, 1}, {1, 9, 0}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         int count = rows[i].changes;
-        struct gv_findings *findings = &(struct gv_findings){.memory = memory()};
+        struct gv_findings findings = {.memory = memory()};
         struct gv_report_prefill prefill =
             DECODED(prefill, json_pack("{s:[{s:i, s:i, s:f, s:{s:i}}]}", "senders", "requests",
                                        count, "prompt_tokens", 1000 * count, "waste_share", 0.9,
                                        "causes", "changed_system", 950 * count));
         gv_findings_extrapolate_prefill(&prefill, rows[i].node_count);
-        gv_findings_of_prefill(findings, &prefill);
-        CU_ASSERT_EQUAL(findings->list.count, rows[i].finding_count);
+        gv_findings_of_prefill(&findings, &prefill);
+        CU_ASSERT_EQUAL(findings.list.count, rows[i].finding_count);
     }
 }
 
@@ -225,15 +257,16 @@ static void reports_of_any_shape_give_well_formed_findings(void)
 {
     for (uint64_t seed = 0; seed < 200; seed++) {
         struct gv_prng prng;
-        struct gv_symptoms symptoms;
+        struct gv_report_part_list reports = {};
         gv_prng_init(&prng, seed);
-        gv_symptoms_init(&symptoms, memory());
         for (unsigned node = 0; node < 3; node++) {
-            gv_symptoms_add(&symptoms, &DECODED(part, draw(&prng, 0)));
+            GV_REPORT_APPEND(memory(), &reports, &DECODED(part, draw(&prng, 0)));
         }
         struct gv_report_overview overview = {};
+        struct gv_symptoms symptoms =
+            gv_figures_symptoms(memory(), &reports, &(struct gv_figures){{2, 1}});
         gv_alarms_summarize(memory(), &overview, &(struct gv_report_surveyed_node_list){},
-                            &(struct gv_figures){{2, 1}}, &symptoms);
+                            &symptoms);
         GV_ASSERT_THAT(overview.alarms.count, >=, 1);
         GV_EACH (alarm, overview.alarms) {
             const char *text = alarm->text;
@@ -241,7 +274,6 @@ static void reports_of_any_shape_give_well_formed_findings(void)
             GV_ASSERT_LACKS(text, "nan%");
             GV_ASSERT_LACKS(text, "inf%");
         }
-        gv_symptoms_deinit(&symptoms);
     }
 }
 
@@ -251,6 +283,7 @@ GV_SUITE("admin/findings", GV_CASE(the_fault_follows_the_outcome_in_every_api),
          GV_CASE(a_few_changes_at_one_node_stand_for_those_at_all),
          GV_CASE(levels_change_at_their_shares_and_counts),
          GV_CASE(failures_beyond_the_limits_count_without_names),
+         GV_CASE(steps_add_up_and_keep_the_newest_names),
          GV_CASE(the_census_counts_every_request_for_one_second),
          GV_CASE(waiting_requests_raise_a_percentile_and_never_lower_it),
          GV_CASE(reports_of_any_shape_give_well_formed_findings))

@@ -77,15 +77,19 @@ static void a_time_without_points_is_a_gap_and_nonsense_is_ignored(void)
 
 static void step(struct gv_events *events, unsigned dead_count, uint64_t now_ms)
 {
-    json_t *conditions = json_object();
+    struct gv_condition_list conditions = {};
     for (unsigned i = 0; i < dead_count; i++) {
-        char name[16];
-        (void)snprintf(name, sizeof name, "w%u", i);
-        json_object_set_new(conditions, name,
-                            json_pack("{s:s, s:s, s:s, s:s}", "kind", "dead", "level", "warning",
-                                      "text", name, "end", "back"));
+        const char *name = gv_report_print(memory(), "w%u", i);
+        const struct gv_condition dead = {
+            .subject = name, .kind = "dead", .level = "warning", .text = name, .end = "back"};
+        GV_REPORT_APPEND(memory(), &conditions, &dead);
     }
-    gv_events_step(events, conditions, now_ms);
+    gv_events_step(events, &conditions, now_ms);
+}
+
+static void step_with(struct gv_events *events, struct gv_condition condition, uint64_t now_ms)
+{
+    gv_events_step(events, &(struct gv_condition_list){.items = &condition, .count = 1}, now_ms);
 }
 
 static void like_events_are_one_entry_while_they_are_close(void)
@@ -125,16 +129,16 @@ static void an_age_outlasts_a_change_of_kind_and_needs_no_event(void)
 {
     struct gv_events events;
     gv_events_init(&events);
-    gv_events_step(&events, json_pack("{s:{s:s}}", "w", "kind", "pending"), 1000);
-    CU_ASSERT_EQUAL(json_array_size(events.entries), 0);
-    gv_events_step(&events,
-                   json_pack("{s:{s:s, s:s, s:s, s:s}}", "w", "kind", "down", "level", "warning",
-                             "text", "down", "end", "up"),
-                   2000);
+    step_with(&events, (struct gv_condition){.subject = "w", .kind = "pending"}, 1000);
+    CU_ASSERT_EQUAL(events.entry_count, 0);
+    step_with(&events,
+              (struct gv_condition){
+                  .subject = "w", .kind = "down", .level = "warning", .text = "down", .end = "up"},
+              2000);
     CU_ASSERT_EQUAL(gv_events_age_ms(&events, "w", 5000), 4000);
-    gv_events_step(&events, json_object(), 6000);
+    step(&events, 0, 6000);
     CU_ASSERT_EQUAL(gv_events_age_ms(&events, "w", 7000), -1);
-    CU_ASSERT_EQUAL(json_array_size(events.entries), 2);
+    CU_ASSERT_EQUAL(events.entry_count, 2);
     gv_events_deinit(&events);
 }
 
@@ -144,19 +148,21 @@ static void an_overload_that_pauses_and_changes_its_cause_is_one_event(void)
     struct gv_events events;
     gv_events_init(&events);
     for (uint64_t i = 0; i < 3; i++) {
-        gv_events_step(&events,
-                       json_pack("{s:{s:s, s:s, s:s, s:s, s:s, s:i}}", "m", "kind", "m", "level",
-                                 "warning", "text", causes[i], "cause", causes[i], "end", "over",
-                                 "linger_ms", 30000),
-                       i * 30000);
-        gv_events_step(&events, json_object(), i * 30000 + 29999);
-        CU_ASSERT_EQUAL(json_array_size(events.entries), 1);
-        CU_ASSERT_STRING_EQUAL(
-            json_string_value(json_object_get(json_array_get(events.entries, 0), "text")),
-            causes[i]);
+        step_with(&events,
+                  (struct gv_condition){.subject = "m",
+                                        .kind = "m",
+                                        .level = "warning",
+                                        .text = causes[i],
+                                        .cause = causes[i],
+                                        .end = "over",
+                                        .linger_ms = 30000},
+                  i * 30000);
+        step(&events, 0, i * 30000 + 29999);
+        CU_ASSERT_EQUAL(events.entry_count, 1);
+        CU_ASSERT_STRING_EQUAL(gv_events_report(memory(), &events, 90000).items[0].text, causes[i]);
     }
-    gv_events_step(&events, json_object(), 90000);
-    CU_ASSERT_EQUAL(json_array_size(events.entries), 2);
+    step(&events, 0, 90000);
+    CU_ASSERT_EQUAL(events.entry_count, 2);
     gv_events_deinit(&events);
 }
 

@@ -2,9 +2,10 @@
  * The sums of prefill, from a request to the overview. They belong to the process, so each case
  * begins a day after the one before.
  */
-#include "admin/prefill/prefill_findings.h"
 #include "admin/prefill/prefill_report.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/diagnosis/prefill.h"
+#include "grapevine/proxy/attribution/prefill_totals.h"
 #include "reports.h"
 #include "support/suite.h"
 
@@ -36,7 +37,9 @@ static json_t *add_up(json_t *parts, uint32_t window_s)
 static json_t *describe(uint32_t window_s, uint64_t now_ms)
 {
     const struct gv_prefill_query query = {.window_s = window_s};
-    return add_up(json_pack("[o]", gv_prefill_report(&query, now_ms)), window_s);
+    return add_up(json_pack("[o]", GV_REPORT_ENCODE(memory(), prefill_part,
+                                                    gv_prefill_report(memory(), &query, now_ms))),
+                  window_s);
 }
 
 static json_t *member(const json_t *json, const char *list, size_t index, const char *name)
@@ -128,18 +131,31 @@ static void senders_and_series_are_bounded_and_names_stay_text(void)
 static void reports_add_up_whatever_else_they_have(void)
 {
     json_t *reports = json_loads(
-        "[7, {\"models\": [], \"senders\": {\"\": null}},"
+        "[7, {\"models\": [], \"senders\": {\"\": [], \"malformed\": null}},"
         "{\"models\": {\"m\": [2, 1e300, \"x\"]}, \"senders\": {\"a\\nb\\nc\\nd\\ne\\nf\": [-1]}},"
         "{\"models\": {\"m\": [3, 40]}}]",
         0, NULL);
     json_t *json = add_up(reports, 0);
     CU_ASSERT_EQUAL(json_integer_value(member(json, "models", 0, "requests")), 5);
     CU_ASSERT_EQUAL(json_integer_value(member(json, "models", 0, "prompt_tokens")), 40);
+    CU_ASSERT_EQUAL(json_array_size(json_object_get(json, "senders")), 2);
     CU_ASSERT(json_is_false(member(json, "senders", 1, "is_wasteful")));
     json_decref(json);
 }
 
-GV_SUITE("admin/prefill", GV_CASE(each_window_has_the_requests_of_its_length),
+static void every_cause_but_new_has_a_finding_and_advice(void)
+{
+    for (enum gv_prefill_cause cause = 0; cause < GV_PREFILL_CAUSE_COUNT; cause++) {
+        struct gv_report_prefill_sums sums = {.cause = gv_prefill_cause_name(cause)};
+        gv_prefill_explain(memory(), &sums, &(struct gv_prefill_evidence){});
+        CU_ASSERT_EQUAL(sums.finding[0] != '\0' && sums.advice[0] != '\0', cause != GV_PREFILL_NEW);
+        CU_ASSERT_EQUAL(strstr(sums.finding, "with each request") != nullptr,
+                        gv_prefill_cause_is_change(cause));
+    }
+}
+
+GV_SUITE("admin/prefill", GV_CASE(every_cause_but_new_has_a_finding_and_advice),
+         GV_CASE(each_window_has_the_requests_of_its_length),
          GV_CASE(only_repeated_changes_that_matter_are_wasteful),
          GV_CASE(senders_and_series_are_bounded_and_names_stay_text),
          GV_CASE(reports_add_up_whatever_else_they_have))

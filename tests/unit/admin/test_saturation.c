@@ -1,8 +1,8 @@
 /*
  * test_saturation.c - when a model counts as saturated, and for which cause.
  */
-#include "admin/dashboard/saturation.h"
 #include "grapevine/base/prng.h"
+#include "grapevine/diagnosis/saturation.h"
 #include "reports.h"
 #include "support/suite.h"
 

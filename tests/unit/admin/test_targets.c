@@ -1,7 +1,7 @@
 /* test_targets.c - the attainment of TTFT targets, from single requests to the finding. */
 #include "admin/dashboard/targets.h"
-#include "admin/verdict/findings.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/diagnosis/traffic.h"
 #include "grapevine/proxy/telemetry/attainment.h"
 #include "reports.h"
 #include "support/suite.h"
@@ -30,9 +30,8 @@ static void add(const char *tenant, unsigned count, struct gv_ttft_reading readi
 
 static struct gv_report_attainment_list take(void)
 {
-    json_t *tally = gv_report_keep(memory(), json_object());
-    gv_targets_take(tally);
-    struct gv_report_source_targets_list sums = gv_targets_report(memory(), tally);
+    struct gv_report_source_targets_list sums = {};
+    gv_targets_take(memory(), &sums);
     return gv_targets_describe(memory(), &sums, &config, NULL);
 }
 
@@ -46,12 +45,12 @@ static const char *judge(const struct gv_report_ttft_estimate *estimate)
         model->estimate = estimate;
     }
     gv_findings_of_targets(&findings, &attainment);
-    text[0] = '\0';
-    if (findings.list.count > 0) {
-        const struct gv_report_finding *found = &findings.list.items[0].finding;
-        (void)snprintf(text, sizeof text, "%s%s%s%s", found->title, found->evidence,
-                       gv_or_empty(found->culprit), found->remedy);
+    if (findings.list.count == 0) {
+        return "";
     }
+    const struct gv_report_finding *found = &findings.list.items[0].finding;
+    (void)snprintf(text, sizeof text, "%s%s%s%s", found->title, found->evidence,
+                   gv_or_empty(found->culprit), found->remedy);
     return text;
 }
 

@@ -48,9 +48,9 @@ static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
         qsort(values, COUNT, sizeof values[0], ascending);
         gv_token_times_read(&counts, kind, gv_metric_get(&family, &kind));
         gv_token_times_add(&counts, &before, -1);
-        json_t *report = gv_token_times_encode(&counts);
+        struct gv_report_token_times report = gv_token_times_report(memory(), &counts);
         struct gv_report_traffic traffic = {};
-        gv_token_times_add_encoded(&sum, report, 1.0 / 60);
+        gv_token_times_add_reported(&sum, &report, 1.0 / 60);
         gv_token_times_describe(&sum, &traffic);
         check(seed % 2 == 0 ? traffic.first_token_p50_ms : traffic.between_tokens_p50_ms,
               values[250]);
@@ -58,7 +58,6 @@ static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
               values[475]);
         CU_ASSERT_NOT_EQUAL(traffic.first_token_p50_ms.is_known,
                             traffic.between_tokens_p50_ms.is_known);
-        json_decref(report);
     }
 }
 

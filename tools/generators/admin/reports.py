@@ -47,8 +47,6 @@ def finding_kinds() -> list[str]:
 # What SCHEMA(name) stands for.
 NAMED = {
     "anything": anything(),
-    "counts": mapping(integer()),
-    "counts_by_name": mapping(mapping(integer())),
     "rank_apis": array(word("chat, completions, responses, messages")),
     "model": ref("Model"),
     "finding_kind": text(enum=finding_kinds()),

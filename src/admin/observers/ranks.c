@@ -1,6 +1,6 @@
 /* ranks.c - data-parallel ranks that are frozen or lost, or that nodes cannot choose; see
- * findings.h. */
-#include "admin/verdict/findings.h"
+ * observers.h. */
+#include "admin/observers/observers.h"
 
 #include "admin/api/rank_state.h"
 #include "grapevine/routing/health/outlier.h"

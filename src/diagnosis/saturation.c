@@ -1,5 +1,5 @@
 /* saturation.c - see saturation.h. */
-#include "admin/dashboard/saturation.h"
+#include "grapevine/diagnosis/saturation.h"
 
 #include <inttypes.h>
 #include <stdio.h>

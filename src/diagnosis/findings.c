@@ -1,7 +1,6 @@
-/* findings.c - see findings.h. */
-#include "admin/verdict/findings.h"
+/* findings.c - what the findings about traffic share; see traffic.h. */
+#include "grapevine/diagnosis/traffic.h"
 
-#include <ctype.h>
 #include <string.h>
 
 const char *gv_findings_sentence(struct gv_report_memory *memory, const char *clause,
@@ -10,9 +9,10 @@ const char *gv_findings_sentence(struct gv_report_memory *memory, const char *cl
     if (clause[0] == '\0') {
         return gv_report_string(memory, more);
     }
-    return gv_report_print(memory, "%c%s%s%s%s", toupper((unsigned char)clause[0]), clause + 1,
-                           clause[strlen(clause) - 1] == '.' ? "" : ".", more[0] != '\0' ? " " : "",
-                           more);
+    bool is_lower = clause[0] >= 'a' && clause[0] <= 'z';
+    return gv_report_print(memory, "%c%s%s%s%s", is_lower ? clause[0] - 'a' + 'A' : clause[0],
+                           clause + 1, clause[strlen(clause) - 1] == '.' ? "" : ".",
+                           more[0] != '\0' ? " " : "", more);
 }
 
 void gv_findings_merge(struct gv_findings *findings,

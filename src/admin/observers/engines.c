@@ -1,9 +1,9 @@
 /*
- * engines.c - findings about engines that respond, but lack something; see findings.h.
+ * engines.c - findings about engines that respond, but lack something; see observers.h.
  *
  * They rest on the traffic that passes anyway. `vinectl doctor` finds more, by asking the engines.
  */
-#include "admin/verdict/findings.h"
+#include "admin/observers/observers.h"
 
 #include "admin/dashboard/figures.h"
 #include "grapevine/base/metric.h"
@@ -18,25 +18,38 @@
 #define SLOW_FIRST_MS  500.0   /* below such first tokens, the prefill speed hardly matters */
 #define IDS_MEMORY_MS  3600000 /* streams break rarely, so the evidence is kept for long */
 
-/* What is known of all workers. The JSON is borrowed. */
+struct evidence {
+    struct gv_figures counts; /* in the window */
+    uint64_t ignored_ids_at_ms;
+};
+
+/* What is known of all workers. */
 struct survey {
     const struct gv_proxy_shared *shared;
     const struct gv_registry_view *view;
-    const json_t *workers; /* their counts in the window */
-    const json_t *causes;
-    json_t *ignored_at_s; /* by URL */
+    struct evidence *workers; /* one for each of `view`, in its order */
+    const struct gv_report_faults *causes;
     bool has_reuse;
 };
 
-static void read_ignored(void *by_url, const char *const *values, const struct gv_metric *cell)
+static struct evidence *evidence_of(const struct survey *survey, const struct gv_worker *worker)
 {
-    json_object_set_new(by_url, values[0], json_real(gv_metric_value(cell)));
+    return &survey->workers[worker - survey->view->workers];
+}
+
+static void read_ignored(void *owner, const char *const *values, const struct gv_metric *cell)
+{
+    const struct survey *survey = owner;
+    const struct gv_worker *worker = gv_registry_find(survey->view, gv_slice_text(values[0]));
+    if (worker != nullptr) {
+        evidence_of(survey, worker)->ignored_ids_at_ms = (uint64_t)(1000 * gv_metric_value(cell));
+    }
 }
 
 /* An engine that has become ready since then may have been given the flag. */
 static bool has_ignored_ids(const struct survey *survey, const struct gv_worker *worker)
 {
-    uint64_t at_ms = (uint64_t)(1000 * gv_tally_get(survey->ignored_at_s, worker->url));
+    uint64_t at_ms = evidence_of(survey, worker)->ignored_ids_at_ms;
     return at_ms > worker->ready_since_ms && gv_clock_wall_ms() < at_ms + IDS_MEMORY_MS;
 }
 
@@ -52,9 +65,9 @@ static bool hides_load(const struct gv_proxy_shared *shared, const struct gv_wor
 /* -1: it has had too few requests. */
 static double rejected_share(const struct survey *survey, const struct gv_worker *worker)
 {
-    double requests = gv_tally_get(json_object_get(survey->workers, worker->url), "requests");
+    double requests = evidence_of(survey, worker)->counts.of[GV_FIGURE_REQUESTS];
     return requests >= ANSWERS_MIN
-               ? gv_findings_count_failures(survey->causes, GV_FAULT_CLIENT, worker->url) / requests
+               ? gv_failures_of_worker(&survey->causes->client, worker->url) / requests
                : -1;
 }
 
@@ -97,7 +110,7 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
 {
     struct gv_load_table *load = survey->shared->load;
     struct gv_load_belief belief = gv_load_belief(load, worker->index);
-    const json_t *encoded = json_object_get(survey->workers, worker->url);
+    const struct gv_figures counts = evidence_of(survey, worker)->counts;
     bool computes_prompts = worker->pool != GV_POOL_DECODE;
     bool is_off = gv_load_is_cache_off(load, worker->index);
     /* The policy sends such workers few requests, so these need no recent ones. */
@@ -105,12 +118,11 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
     lacks[GV_FINDING_STALLED] = gv_outlier_get(load, worker->index).stalled_s > 0;
     lacks[GV_FINDING_IGNORES_IDS] = has_ignored_ids(survey, worker);
     lacks[GV_FINDING_NO_CACHE] = computes_prompts && belief.is_uncached && !is_off;
-    if (gv_tally_get(encoded, "requests") < ANSWERS_MIN) {
+    if (counts.of[GV_FIGURE_REQUESTS] < ANSWERS_MIN) {
         return;
     }
-    struct gv_figures counts = gv_figures_decode(encoded);
-    double hidden = counts.of[GV_FIGURE_FAILED] -
-                    gv_findings_count_failures(survey->causes, GV_FAULT_SERVICE, worker->url);
+    double hidden =
+        counts.of[GV_FIGURE_FAILED] - gv_failures_of_worker(&survey->causes->service, worker->url);
     lacks[GV_FINDING_HIDDEN_ERRORS] =
         hidden >= GV_FINDINGS_REQUESTS_MIN && hidden >= ERROR_SHARE * counts.of[GV_FIGURE_REQUESTS];
     lacks[GV_FINDING_REJECTS] = rejects_alone(survey, worker);
@@ -122,7 +134,7 @@ static void examine(const struct survey *survey, const struct gv_worker *worker,
     }
     lacks[GV_FINDING_NO_CACHE] = belief.is_uncached || is_off || misses_everything(&counts);
     lacks[GV_FINDING_NO_CACHED_TOKENS] = survey->has_reuse && !lacks[GV_FINDING_NO_CACHE] &&
-                                         gv_tally_get(encoded, "unreported_tokens") > 0;
+                                         counts.of[GV_FIGURE_UNREPORTED_TOKENS] > 0;
     lacks[GV_FINDING_SILENT_EVENTS] =
         belief.events == GV_EVENTS_SILENT && !lacks[GV_FINDING_NO_CACHE];
     lacks[GV_FINDING_ASSUMED_SPEED] = !belief.has_prefill_speed && has_slow_first_tokens(&counts);
@@ -193,17 +205,25 @@ void gv_findings_of_engines(struct gv_findings *findings, const struct gv_admin_
                             const struct gv_registry_view *view,
                             const struct gv_report_part *report)
 {
-    struct gv_figures counts = gv_figures_decode(report->counts);
-    struct survey survey = {.shared = parts->shared,
-                            .view = view,
-                            .workers = report->workers,
-                            .causes = report->causes,
-                            .ignored_at_s = json_object(),
-                            .has_reuse = counts.of[GV_FIGURE_MATCHED_BLOCKS] >
-                                         REUSE_SHARE * counts.of[GV_FIGURE_BLOCKS]};
+    struct gv_figures counts = gv_figures_of(&report->counts);
+    struct survey survey = {
+        .shared = parts->shared,
+        .view = view,
+        .workers = gv_report_take(findings->memory, view->count * sizeof(struct evidence)),
+        .causes = &report->causes,
+        .has_reuse =
+            counts.of[GV_FIGURE_MATCHED_BLOCKS] > REUSE_SHARE * counts.of[GV_FIGURE_BLOCKS]};
     struct gv_report_observation_list found[GV_FINDING_COUNT] = {};
-    gv_metric_each("gv_stream_token_ids_ignored_timestamp_seconds", read_ignored,
-                   survey.ignored_at_s);
+    if (survey.workers == nullptr) {
+        return;
+    }
+    GV_EACH (reported, report->workers) {
+        const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(reported->url));
+        if (worker != nullptr) {
+            evidence_of(&survey, worker)->counts = gv_figures_of(&reported->counts);
+        }
+    }
+    gv_metric_each("gv_stream_token_ids_ignored_timestamp_seconds", read_ignored, &survey);
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         bool lacks[GV_FINDING_COUNT] = {false};
@@ -222,5 +242,4 @@ void gv_findings_of_engines(struct gv_findings *findings, const struct gv_admin_
     for (enum gv_finding_id id = 0; id < GV_FINDING_COUNT; id++) {
         add_by_flag(findings, id, found[id]);
     }
-    json_decref(survey.ignored_at_s);
 }

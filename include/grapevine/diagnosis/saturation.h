@@ -5,8 +5,8 @@
  * does a queue that is served quickly. The limits that begin it are higher than those that end it,
  * and every change must last, so that the warning does not flap. Pure.
  */
-#ifndef GV_ADMIN_DASHBOARD_SATURATION_H
-#define GV_ADMIN_DASHBOARD_SATURATION_H
+#ifndef GV_DIAGNOSIS_SATURATION_H
+#define GV_DIAGNOSIS_SATURATION_H
 
 #include "grapevine/report/report.h"
 

@@ -1,5 +1,5 @@
-/* setup.c - the findings about how workers are found and connected; see findings.h. */
-#include "admin/verdict/findings.h"
+/* setup.c - the findings about how workers are found and connected; see observers.h. */
+#include "admin/observers/observers.h"
 
 struct collection {
     struct gv_report_memory *memory;

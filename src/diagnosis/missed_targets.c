@@ -1,8 +1,9 @@
-/* missed_targets.c - the finding that requests miss the operator's TTFT target; see findings.h. */
-#include "admin/verdict/findings.h"
+/* missed_targets.c - the finding that requests miss the operator's TTFT target; see traffic.h. */
+#include "grapevine/diagnosis/traffic.h"
 
 #include <inttypes.h>
 #include <math.h>
+#include <stdio.h>
 #include <string.h>
 
 /* A target is for the 99th percentile, as in GrapevineTtftTargetMissed. */
@@ -39,7 +40,7 @@ static double seconds_of(uint64_t ms)
 /* A node's own limits refuse a request before its model is read. */
 static const char *name_of(const struct gv_report_attainment *model)
 {
-    return strcmp(model->model, GV_MODEL_UNKNOWN) == 0 ? "The cluster" : model->model;
+    return strcmp(model->model, "unknown") == 0 ? "The cluster" : model->model;
 }
 
 static const char *title_of(struct gv_report_memory *memory,
@@ -85,16 +86,16 @@ static const char *evidence_of(struct gv_report_memory *memory,
 static const char *who_is_affected(struct gv_report_memory *memory,
                                    const struct gv_report_attainment *model)
 {
-    json_t *misses = json_object();
+    struct gv_report_named_count_list misses = {};
     GV_EACH (tenant, model->tenants) {
         if (tenant->figures.missed > 0) {
-            json_object_set_new(misses, tenant->tenant, json_real((double)tenant->figures.missed));
+            gv_tally_count(memory, &misses, tenant->tenant, tenant->figures.missed);
         }
     }
-    struct gv_tally_text names = gv_tally_leaders(misses, (double)model->figures.missed);
-    json_decref(misses);
-    return names.text[0] != '\0' ? gv_report_print(memory, "The misses affect %s.", names.text)
-                                 : NULL;
+    return misses.count > 0
+               ? gv_report_print(memory, "The misses affect %s.",
+                                 gv_tally_leaders(memory, &misses, model->figures.missed))
+               : nullptr;
 }
 
 static const char *remedy_by_estimate(struct gv_report_memory *memory,
@@ -144,22 +145,23 @@ static const char *remedy_of(struct gv_report_memory *memory,
 void gv_findings_of_targets(struct gv_findings *findings,
                             const struct gv_report_attainment_list *attainment)
 {
+    struct gv_report_memory *memory = findings->memory;
     GV_EACH (model, *attainment) {
         const struct gv_report_tenant_attainment *tenant = find_missing_tenant(model);
         const struct gv_report_attained *figures =
             tenant != nullptr ? &tenant->figures : &model->figures;
         if (strcmp(model->source, "operator") == 0 && is_missing(figures)) {
-            gv_findings_add(findings,
-                            (struct gv_finding){
-                                .severity = GV_SEVERITY_WARNING,
-                                .id = GV_FINDING_TTFT_TARGET,
-                                .subject = gv_report_print(
-                                    findings->memory, "%s misses the TTFT target", name_of(model)),
-                                .title = title_of(findings->memory, model, figures,
-                                                  tenant != nullptr ? tenant->tenant : ""),
-                                .evidence = evidence_of(findings->memory, figures),
-                                .culprit = who_is_affected(findings->memory, model),
-                                .remedy = remedy_of(findings->memory, model->estimate, figures)});
+            gv_findings_add(
+                findings,
+                (struct gv_finding){
+                    .severity = GV_SEVERITY_WARNING,
+                    .id = GV_FINDING_TTFT_TARGET,
+                    .subject = gv_report_print(memory, "%s misses the TTFT target", name_of(model)),
+                    .title =
+                        title_of(memory, model, figures, tenant != nullptr ? tenant->tenant : ""),
+                    .evidence = evidence_of(memory, figures),
+                    .culprit = who_is_affected(memory, model),
+                    .remedy = remedy_of(memory, model->estimate, figures)});
         }
     }
 }

@@ -1,5 +1,5 @@
-/* membership.c - the findings about a node that lacks its cluster, or a part; see findings.h. */
-#include "admin/verdict/findings.h"
+/* membership.c - the findings about a node that lacks its cluster, or a part; see observers.h. */
+#include "admin/observers/observers.h"
 
 #include "admin/api/link_state.h"
 
@@ -66,22 +66,22 @@ void gv_findings_of_mesh(struct gv_findings *findings, const struct gv_config *c
     const struct gv_link_failure *error = gv_link_state_join_failure(view);
     const char *title = gv_report_print(
         findings->memory, "Node %s is alone: it has not joined its cluster", view->node);
-    json_t *seeds = json_object();
+    struct gv_report_named_count_list seeds = {};
     for (size_t i = 0; i < config->seeds.count; i++) {
-        gv_tally_count(seeds, config->seeds.items[i], 1);
+        gv_tally_count(findings->memory, &seeds, config->seeds.items[i], 1);
     }
-    gv_findings_add(findings,
-                    (struct gv_finding){
-                        .severity = GV_SEVERITY_WARNING,
-                        .id = GV_FINDING_ALONE,
-                        .title = title,
-                        .evidence = describe_cause(findings->memory, difference, error),
-                        .culprit = config->seeds.count > 0
-                                       ? gv_report_print(findings->memory, "Its --seeds are %s.",
-                                                         gv_tally_leaders(seeds, 0).text)
-                                       : "Its seeds come from service discovery.",
-                        .remedy = advise(findings->memory, view, difference, error)});
-    json_decref(seeds);
+    gv_findings_add(
+        findings,
+        (struct gv_finding){.severity = GV_SEVERITY_WARNING,
+                            .id = GV_FINDING_ALONE,
+                            .title = title,
+                            .evidence = describe_cause(findings->memory, difference, error),
+                            .culprit =
+                                config->seeds.count > 0
+                                    ? gv_report_print(findings->memory, "Its --seeds are %s.",
+                                                      gv_tally_leaders(findings->memory, &seeds, 0))
+                                    : "Its seeds come from service discovery.",
+                            .remedy = advise(findings->memory, view, difference, error)});
 }
 
 static bool has_foreign_load(const struct gv_proxy_shared *shared, uint64_t now_ms)

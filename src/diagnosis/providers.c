@@ -1,21 +1,19 @@
 /* providers.c - findings about providers' models that take no requests, or reject some; see
- * findings.h. */
-#include "admin/verdict/findings.h"
-
-#include "admin/api/providers_api.h"
+ * traffic.h. */
+#include "grapevine/diagnosis/traffic.h"
 
 #include <string.h>
 
 static void judge_state(struct gv_findings *findings, const struct gv_report_provider *provider,
                         const struct gv_report_provider_model *model)
 {
+    struct gv_report_memory *memory = findings->memory;
     const char *name = model->name;
     const char *state = model->state;
     if (strcmp(state, "ready") == 0 || strcmp(state, "rejecting") == 0) {
         return;
     }
-    const char *title =
-        gv_report_print(findings->memory, "The provider's model %s takes no requests", name);
+    const char *title = gv_report_print(memory, "The provider's model %s takes no requests", name);
     gv_findings_add(
         findings,
         (struct gv_finding){
@@ -23,10 +21,10 @@ static void judge_state(struct gv_findings *findings, const struct gv_report_pro
             .severity = strcmp(state, "throttled") == 0 ? GV_SEVERITY_NOTICE : GV_SEVERITY_WARNING,
             .id = GV_FINDING_PROVIDER,
             .title = title,
-            .evidence = gv_report_print(findings->memory,
-                                        "Its state is `%s`, so nothing overflows to it.", state),
-            .culprit = gv_report_print(findings->memory, "Provider %s.", provider->name),
-            .remedy = gv_findings_sentence(findings->memory, model->advice, "")});
+            .evidence =
+                gv_report_print(memory, "Its state is `%s`, so nothing overflows to it.", state),
+            .culprit = gv_report_print(memory, "Provider %s.", provider->name),
+            .remedy = gv_findings_sentence(memory, model->advice, "")});
 }
 
 /* A few rejections may be the mistakes of single clients. */
@@ -34,6 +32,7 @@ static void judge_rejections(struct gv_findings *findings,
                              const struct gv_report_provider *provider,
                              const struct gv_report_provider_model *model)
 {
+    struct gv_report_memory *memory = findings->memory;
     const struct gv_report_rejections *rejections = model->rejections;
     if (rejections == nullptr) {
         return;
@@ -41,22 +40,22 @@ static void judge_rejections(struct gv_findings *findings,
     const struct gv_wording *wording = &gv_catalogue[GV_FINDING_PROVIDER_REJECTS];
     bool is_most = strcmp(model->state, "rejecting") == 0;
     const char *title =
-        gv_report_print(findings->memory, "The provider's model %s rejects requests", model->name);
+        gv_report_print(memory, "The provider's model %s rejects requests", model->name);
     gv_findings_add(
-        findings, (struct gv_finding){
-                      .severity = is_most ? GV_SEVERITY_WARNING : GV_SEVERITY_NOTICE,
-                      .id = GV_FINDING_PROVIDER_REJECTS,
-                      .title = title,
-                      .evidence = gv_findings_sentence(findings->memory, rejections->summary,
-                                                       wording->consequence),
-                      .culprit = gv_report_print(findings->memory, "Provider %s.", provider->name),
-                      .remedy = wording->remedy});
+        findings,
+        (struct gv_finding){
+            .severity = is_most ? GV_SEVERITY_WARNING : GV_SEVERITY_NOTICE,
+            .id = GV_FINDING_PROVIDER_REJECTS,
+            .title = title,
+            .evidence = gv_findings_sentence(memory, rejections->summary, wording->consequence),
+            .culprit = gv_report_print(memory, "Provider %s.", provider->name),
+            .remedy = wording->remedy});
 }
 
-void gv_findings_of_providers(struct gv_findings *findings, const struct gv_proxy_shared *shared)
+void gv_findings_of_providers(struct gv_findings *findings,
+                              const struct gv_report_provider_list *providers)
 {
-    struct gv_report_provider_list providers = gv_providers_state(findings->memory, shared);
-    GV_EACH (provider, providers) {
+    GV_EACH (provider, *providers) {
         GV_EACH (model, provider->models) {
             judge_state(findings, provider, model);
             judge_rejections(findings, provider, model);

@@ -1,9 +1,10 @@
-/* waste.c - findings about prefill that a cache should have saved; see findings.h. */
-#include "admin/verdict/findings.h"
+/* waste.c - findings about prefill that a cache should have saved; see traffic.h. */
+#include "grapevine/diagnosis/traffic.h"
 
-#include "admin/prefill/prefill_findings.h"
+#include "grapevine/diagnosis/prefill.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <string.h>
 
 /* Misses are a notice from this share of a model's computed tokens on, and a warning from this
@@ -43,23 +44,23 @@ static const char *culprit_of(struct gv_report_memory *memory,
 static void judge_sender(struct gv_findings *findings,
                          const struct gv_report_prefill_sender *sender)
 {
+    struct gv_report_memory *memory = findings->memory;
     const char *name = sender->name;
     const char *model = sender->model;
     if (!sender->is_wasteful) {
         return;
     }
-    gv_findings_add(
-        findings,
-        (struct gv_finding){
-            .severity = GV_SEVERITY_WARNING,
-            .id = GV_FINDING_WASTE,
-            .subject = gv_report_print(findings->memory, "%s wastes prefill of %s", name, model),
-            .title = gv_report_print(findings->memory, "%s wastes %.0f%% of the prefill of %s",
-                                     name, 100 * sender->waste_share, model),
-            .evidence = evidence_of(findings->memory, &sender->sums),
-            .culprit = culprit_of(findings->memory, sender),
-            .remedy = gv_findings_sentence(findings->memory, sender->sums.advice,
-                                           "`vinectl cache` lists all senders.")});
+    gv_findings_add(findings,
+                    (struct gv_finding){
+                        .severity = GV_SEVERITY_WARNING,
+                        .id = GV_FINDING_WASTE,
+                        .subject = gv_report_print(memory, "%s wastes prefill of %s", name, model),
+                        .title = gv_report_print(memory, "%s wastes %.0f%% of the prefill of %s",
+                                                 name, 100 * sender->waste_share, model),
+                        .evidence = evidence_of(memory, &sender->sums),
+                        .culprit = culprit_of(memory, sender),
+                        .remedy = gv_findings_sentence(memory, sender->sums.advice,
+                                                       "`vinectl cache` lists all senders.")});
 }
 
 static double changed_tokens(const struct gv_report_prefill_sums *sums)
@@ -73,20 +74,18 @@ static double changed_tokens(const struct gv_report_prefill_sums *sums)
 
 /* The senders of a model that keep changing their prompts, but are too small to be named alone. */
 struct crowd {
-    json_t *names; /* owned, as the next one; their changed tokens */
-    json_t *clients;
-    const struct gv_report_prefill_sums *worst; /* borrowed */
+    struct gv_report_named_count_list names, clients; /* their changed tokens */
+    const struct gv_report_prefill_sums *worst;       /* borrowed */
     double tokens;
     double unlisted_tokens; /* changed by senders that the list has no room for */
     double request_count;
 };
 
-static struct crowd gather_crowd(const struct gv_report_prefill_model *model,
+static struct crowd gather_crowd(struct gv_report_memory *memory,
+                                 const struct gv_report_prefill_model *model,
                                  const struct gv_report_prefill_sender_list *senders)
 {
-    struct crowd crowd = {.names = json_object(),
-                          .clients = json_object(),
-                          .unlisted_tokens = changed_tokens(&model->sums)};
+    struct crowd crowd = {.unlisted_tokens = changed_tokens(&model->sums)};
     GV_EACH (sender, *senders) {
         double tokens = fmin(changed_tokens(&sender->sums), 0x1p48);
         if (strcmp(sender->model, model->model) != 0) {
@@ -94,8 +93,8 @@ static struct crowd gather_crowd(const struct gv_report_prefill_model *model,
         }
         crowd.unlisted_tokens -= tokens;
         if (!sender->is_wasteful && tokens > CROWD_SHARE * (double)sender->sums.prompt_tokens) {
-            gv_tally_count(crowd.names, sender->name, (json_int_t)tokens);
-            gv_tally_count(crowd.clients, sender->client, (json_int_t)tokens);
+            gv_tally_count(memory, &crowd.names, sender->name, (uint64_t)tokens);
+            gv_tally_count(memory, &crowd.clients, sender->client, (uint64_t)tokens);
             crowd.worst = crowd.worst != NULL ? crowd.worst : &sender->sums;
             crowd.tokens += tokens;
             crowd.request_count += (double)sender->sums.requests;
@@ -108,37 +107,36 @@ static struct crowd gather_crowd(const struct gv_report_prefill_model *model,
 static void judge_crowd(struct gv_findings *findings, const struct gv_report_prefill_model *row,
                         const struct gv_report_prefill_sender_list *senders)
 {
+    struct gv_report_memory *memory = findings->memory;
     const char *model = row->model;
-    struct crowd crowd = gather_crowd(row, senders);
+    struct crowd crowd = gather_crowd(memory, row, senders);
     double share =
         (crowd.tokens + crowd.unlisted_tokens) / fmax((double)row->sums.computed_tokens, 1);
     if (crowd.worst != nullptr && share >= GV_PREFILL_WASTE_SHARE &&
         crowd.request_count >= 2 * GV_PREFILL_WASTE_REQUESTS) {
-        struct gv_tally_text clients = gv_tally_leaders(crowd.clients, crowd.tokens);
+        const char *clients = gv_tally_leaders(memory, &crowd.clients, (uint64_t)crowd.tokens);
         gv_findings_add(
             findings,
             (struct gv_finding){
                 .severity = GV_SEVERITY_WARNING,
                 .id = GV_FINDING_WASTE,
-                .subject =
-                    gv_report_print(findings->memory, "Several senders waste prefill of %s", model),
+                .subject = gv_report_print(memory, "Several senders waste prefill of %s", model),
                 .title = gv_report_print(
-                    findings->memory, "Several senders together waste %.0f%% of the prefill of %s",
+                    memory, "Several senders together waste %.0f%% of the prefill of %s",
                     100 * share, model),
-                .evidence = gv_findings_sentence(findings->memory, crowd.worst->finding, ""),
+                .evidence = gv_findings_sentence(memory, crowd.worst->finding, ""),
                 .culprit =
-                    gv_report_print(findings->memory, "Sent by %s%s%s.",
-                                    gv_tally_leaders(crowd.names, crowd.tokens).text,
-                                    clients.text[0] != '\0' ? ", with client " : "", clients.text),
-                .remedy = gv_findings_sentence(findings->memory, crowd.worst->advice,
+                    gv_report_print(memory, "Sent by %s%s%s.",
+                                    gv_tally_leaders(memory, &crowd.names, (uint64_t)crowd.tokens),
+                                    clients[0] != '\0' ? ", with client " : "", clients),
+                .remedy = gv_findings_sentence(memory, crowd.worst->advice,
                                                "`vinectl cache` lists all senders.")});
     }
-    json_decref(crowd.clients);
-    json_decref(crowd.names);
 }
 
 static void judge_model(struct gv_findings *findings, const struct gv_report_prefill_model *row)
 {
+    struct gv_report_memory *memory = findings->memory;
     const char *cause = gv_or_empty(row->sums.cause);
     const char *model = row->model;
     double computed = (double)row->sums.computed_tokens;
@@ -147,19 +145,19 @@ static void judge_model(struct gv_findings *findings, const struct gv_report_pre
         (strcmp(cause, "unexplained") != 0 && strcmp(cause, "evicted") != 0)) {
         return;
     }
-    gv_findings_add(findings,
-                    (struct gv_finding){
-                        .severity = tokens > MISSED_SHARE * (double)row->sums.prompt_tokens
-                                        ? GV_SEVERITY_WARNING
-                                        : GV_SEVERITY_NOTICE,
-                        .id = GV_FINDING_MISSES,
-                        .subject = gv_report_print(findings->memory, "%s misses its caches", model),
-                        .title = gv_report_print(findings->memory,
-                                                 "%.0f%% of the prefill of %s repeats earlier work",
-                                                 100 * tokens / computed, model),
-                        .evidence = evidence_of(findings->memory, &row->sums),
-                        .remedy = gv_findings_sentence(findings->memory, row->sums.advice,
-                                                       "`vinectl cache` has the figures.")});
+    gv_findings_add(
+        findings,
+        (struct gv_finding){
+            .severity = tokens > MISSED_SHARE * (double)row->sums.prompt_tokens
+                            ? GV_SEVERITY_WARNING
+                            : GV_SEVERITY_NOTICE,
+            .id = GV_FINDING_MISSES,
+            .subject = gv_report_print(memory, "%s misses its caches", model),
+            .title = gv_report_print(memory, "%.0f%% of the prefill of %s repeats earlier work",
+                                     100 * tokens / computed, model),
+            .evidence = evidence_of(memory, &row->sums),
+            .remedy = gv_findings_sentence(memory, row->sums.advice,
+                                           "`vinectl cache` has the figures.")});
 }
 
 void gv_findings_of_prefill(struct gv_findings *findings, const struct gv_report_prefill *prefill)

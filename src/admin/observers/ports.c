@@ -1,9 +1,9 @@
 /*
- * ports.c - engines on one host whose KV pulls or KV cache events have one port; see findings.h.
+ * ports.c - engines on one host whose KV pulls or KV cache events have one port; see observers.h.
  *
  * --kv-pulls and --kv-events give all workers the same port, which suits one engine on each host.
  */
-#include "admin/verdict/findings.h"
+#include "admin/observers/observers.h"
 
 #include "grapevine/http/uri.h"
 
