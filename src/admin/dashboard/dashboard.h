@@ -38,10 +38,6 @@ bool gv_dashboard_prefill_query(const struct gv_admin_request *request,
 /** Whether the request has the parameter history=1. */
 bool gv_dashboard_wants_history(const struct gv_admin_request *request);
 
-/* text.c */
-/** A JSON string of any bytes, with escapes for invalid and invisible ones. A new reference. */
-json_t *gv_dashboard_text(const char *text);
-
 /* peers.c */
 struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *,
                                          const struct gv_admin_request *, struct gv_response *);
