@@ -9,7 +9,8 @@
 #define GV_ADMIN_JSON_INPUT_H
 
 #include "grapevine/base/slice.h"
-#include "grapevine/diagnosis/json.h"
+
+#include <jansson.h>
 
 #define GV_JSON_INPUT_WHY_BYTES 200 /* of an error message, with its NUL */
 

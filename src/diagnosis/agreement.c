@@ -107,7 +107,7 @@ void gv_agreement_judge_views(struct gv_findings *findings,
         struct gv_report_line_list cut_off = list_cut_off(memory, node, nodes);
         struct votes votes = votes_on_clock(node, nodes);
         if (cut_off.count > 0) {
-            gv_differences_add_text(gv_json_child(cuts, name),
+            gv_differences_add_text(gv_differences_part(cuts, name),
                                     gv_report_print(memory, "(cut off from %s)",
                                                     gv_report_join(memory, &cut_off, SHOWN_MAX)));
         }
@@ -117,7 +117,7 @@ void gv_agreement_judge_views(struct gv_findings *findings,
                        gv_report_print(memory, "by %+.0f s", votes.offset_s));
         }
         if (!gv_text_is(digest, "")) {
-            gv_differences_add_text(gv_json_child(digests, name),
+            gv_differences_add_text(gv_differences_part(digests, name),
                                     gv_report_print(memory, "(digest %s)", digest));
         }
     }

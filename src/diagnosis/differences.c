@@ -5,6 +5,14 @@
 
 #define SHOWN_MAX 8 /* nodes in a note */
 
+json_t *gv_differences_part(json_t *parent, const char *name)
+{
+    if (json_object_get(parent, name) == nullptr) {
+        json_object_set_new(parent, name, json_object());
+    }
+    return json_object_get(parent, name);
+}
+
 void gv_differences_add_text(json_t *value, const char *text)
 {
     if (text[0] != '\0') {
@@ -141,10 +149,11 @@ static bool add_options(struct options *options, const char *node,
         if (scope == GV_SCOPE_NODE) {
             continue;
         }
-        add_option_value(gv_json_child(gv_json_child(options->values, name), node), name,
-                         gv_or_empty(option->value));
+        add_option_value(gv_differences_part(gv_differences_part(options->values, name), node),
+                         name, gv_or_empty(option->value));
         if (is_key && has_digests) {
-            add_texts(gv_json_child(gv_json_child(options->digests, name), node), &option->digests);
+            add_texts(gv_differences_part(gv_differences_part(options->digests, name), node),
+                      &option->digests);
         }
         if (is_set) {
             json_object_set_new(options->kinds, name,
@@ -204,7 +213,7 @@ struct gv_report_differences gv_differences_find(struct gv_report_memory *memory
             gv_report_add_line(memory, &only_counted, node->node.name);
         }
         if (survey->keys != nullptr) {
-            add_ring(memory, gv_json_child(rings, node->node.name), survey->keys);
+            add_ring(memory, gv_differences_part(rings, node->node.name), survey->keys);
         }
     }
     const char *name;

@@ -120,20 +120,19 @@ bool command_takes_flag(const char *command, const struct context *context, cons
     snprintf(call, sizeof call, "%s %s", command, context->arg_count > 0 ? context->args[0] : "");
     const struct command_form *form = find_form(call);
     form = form != NULL ? form : find_form(command);
-    json_t *takers = json_array();
+    struct gv_report_line_list takers = {};
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
         if (has_word(forms[i].flags, flag)) {
-            json_array_append_new(takers, json_string(forms[i].call));
+            gv_report_add_line(scratch, &takers, forms[i].call);
         }
     }
-    bool takes = json_array_size(takers) == 0 || has_word(form->flags, flag);
+    bool takes = takers.count == 0 || has_word(form->flags, flag);
     const char *hint = find_hint(command, flag);
     if (!takes && hint != NULL) {
         print_error("%s takes no %s: %s", form->call, flag, hint);
     } else if (!takes) {
         print_error("%s takes no %s: leave it out; it is for %s", form->call, flag,
-                    gv_json_join(takers, json_array_size(takers)).text);
+                    gv_report_join(scratch, &takers, SIZE_MAX));
     }
-    json_decref(takers);
     return takes;
 }

@@ -491,7 +491,7 @@ int main(int argc, char **argv)
     gv_log_set_level(GV_LOG_ERROR);
     gv_report_memory_init(scratch);
     enum outcome outcome = parse_and_run(&values, argc, argv);
-    gv_report_memory_deinit(scratch);
+    scratch_clear();
     json_decref(values.given);
     return (int)outcome;
 }

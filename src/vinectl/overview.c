@@ -17,36 +17,10 @@
 #define REASON_BYTES 512 /* that are compared */
 #define EXAMPLES     3   /* names in a line */
 
-void overview_init(struct overview *overview, json_t *json)
+struct overview overview_of(json_t *json)
 {
-    gv_report_memory_init(&overview->memory);
-    overview->json = gv_report_keep(&overview->memory, json);
-    overview->report = GV_REPORT_DECODE(&overview->memory, overview, overview->json);
-}
-
-void overview_deinit(struct overview *overview)
-{
-    /* What was printed may lack rows, so the command must not end as if it were whole. */
-    if (overview->memory.has_failed) {
-        print_error("out of memory");
-        exit(1);
-    }
-    gv_report_memory_deinit(&overview->memory);
-}
-
-struct figure_text figure(const json_t *json, const char *name, enum gv_report_unit unit)
-{
-    const json_t *member = json_object_get(json, name);
-    return figure_text((struct gv_maybe_number){json_number_value(member), json_is_number(member)},
-                       unit, false);
-}
-
-void overview_add_figure(struct table *table, const json_t *json, const char *name,
-                         enum gv_report_unit unit)
-{
-    const json_t *member = json_object_get(json, name);
-    table_figure(table, figure(json, name, unit).text,
-                 json_is_number(member) ? json_number_value(member) : NAN);
+    json = gv_report_keep(scratch, json);
+    return (struct overview){.json = json, .report = DECODE(overview, json)};
 }
 
 uint64_t overview_describe_sessions(const struct gv_report_session_counts *counts,

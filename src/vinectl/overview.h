@@ -12,21 +12,12 @@
 #define OVERVIEW_PATH "/grapevine/v1/overview"
 
 struct overview {
-    struct gv_report_memory memory;
     json_t *json; /* as the node sent it, with the fields of newer versions; NULL: it sent none */
     struct gv_report_overview report; /* empty without `json` */
 };
 
 /** Decode `json`, which is moved and may be NULL. */
-void overview_init(struct overview *overview, json_t *json);
-void overview_deinit(struct overview *overview);
-
-/** A member of `json` for display; "-" if it is not known. */
-struct figure_text figure(const json_t *json, const char *name, enum gv_report_unit unit);
-
-/** Add that to a table, to be sorted by its value. */
-void overview_add_figure(struct table *table, const json_t *json, const char *name,
-                         enum gv_report_unit unit);
+struct overview overview_of(json_t *json);
 
 #define SESSION_COUNTS_BYTES 192
 

@@ -23,12 +23,11 @@ static void find_key_for_member(const struct gv_addr *addr, char found_key[GV_OW
     fetch_all(&fetch, 1, &(struct fetch_options){.found_key = key, .timeout_ms = FETCH_GRACE_MS});
     struct gv_slice reply = gv_buf_slice(&fetch.reply);
     json_t *json = reply.len > 0 ? json_loadb((const char *)reply.data, reply.len, 0, NULL) : NULL;
-    const json_t *members = json_object_get(json, "nodes");
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        const json_t *member = json_array_get(members, i);
-        const char *authority = strstr(text_of(member, "http_url"), "://");
+    struct gv_report_nodes listing = DECODE(nodes, json);
+    GV_EACH (member, listing.nodes) {
+        const char *authority = strstr(member->http_url, "://");
         struct gv_addr listed;
-        if (authority != NULL && strcmp(text_of(member, "status"), "alive") == 0 &&
+        if (authority != NULL && gv_text_is(member->status, "alive") &&
             gv_addr_parse(gv_slice_text(authority + strlen("://")), 0, &listed) == GV_OK &&
             gv_addr_equal(&listed, addr)) {
             memcpy(found_key, key, GV_OWN_KEY_BYTES);

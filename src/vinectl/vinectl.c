@@ -15,6 +15,15 @@ struct gv_report_memory *const scratch = &scratch_memory;
 
 static size_t json_format = JSON_INDENT(2);
 
+void scratch_clear(void)
+{
+    if (scratch->has_failed) {
+        print_error("out of memory");
+        exit(OUTCOME_DEGRADED);
+    }
+    gv_report_memory_clear(scratch);
+}
+
 void print_json_in_one_line(void)
 {
     json_format = JSON_COMPACT;
@@ -28,50 +37,6 @@ void print_json(json_t *json)
     free(shown);
     free(text);
     json_decref(json);
-}
-
-const char *text_of(const json_t *json, const char *name)
-{
-    return gv_json_text(json, name);
-}
-
-const json_t *item_with(const json_t *json, const char *list, const char *member, const char *text)
-{
-    return gv_json_find(json_object_get(json, list), member, text);
-}
-
-uint64_t number_of(const json_t *json, const char *name)
-{
-    const json_t *value = json_object_get(json, name);
-    return json_is_integer(value) && json_integer_value(value) > 0
-               ? (uint64_t)json_integer_value(value)
-               : 0;
-}
-
-bool flag_of(const json_t *json, const char *name)
-{
-    return json_is_true(json_object_get(json, name));
-}
-
-void sort_items(json_t *items, int (*compare)(const void *a, const void *b))
-{
-    size_t count = json_array_size(items);
-    json_t **sorted = new_array(count, sizeof *sorted);
-    for (size_t i = 0; i < count; i++) {
-        sorted[i] = json_incref(json_array_get(items, i));
-    }
-    qsort(sorted, count, sizeof *sorted, compare);
-    for (size_t i = 0; i < count; i++) {
-        json_array_set_new(items, i, sorted[i]);
-    }
-    free(sorted);
-}
-
-int compare_members(const void *a, const void *b, const char *name)
-{
-    uint64_t first = number_of(*(json_t *const *)a, name);
-    uint64_t second = number_of(*(json_t *const *)b, name);
-    return (first > second) - (first < second);
 }
 
 void *new_array(size_t count, size_t size)

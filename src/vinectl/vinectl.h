@@ -4,7 +4,6 @@
 #ifndef GV_VINECTL_H
 #define GV_VINECTL_H
 
-#include "grapevine/diagnosis/json.h"
 #include "grapevine/report/report.h"
 
 #include <stdint.h>
@@ -102,6 +101,10 @@ enum outcome reload_command(const struct context *context);
  * command that polls clears it between its rounds. */
 extern struct gv_report_memory *const scratch;
 
+/** Free all in `scratch`. If memory has run out, the program ends with an error, since what it has
+ * printed may lack rows. */
+void scratch_clear(void);
+
 /** The struct of a record for `json`, which may be NULL or freed afterwards. */
 #define DECODE(record, json) GV_REPORT_DECODE(scratch, record, json)
 
@@ -112,23 +115,6 @@ void print_json_in_one_line(void);
 /** The first key of a file, which may be the one that the router reads. Owned by the caller. NULL:
  * a message was printed. */
 char *read_key(const char *path);
-
-/** The text of a member, "" when absent or no string. Borrowed from `json`. */
-const char *text_of(const json_t *json, const char *name);
-
-/** The first item of the array `list` of `json` whose `member` is `text`; NULL: there is none. */
-const json_t *item_with(const json_t *json, const char *list, const char *member, const char *text);
-
-/** The number of a member, 0 when absent. */
-uint64_t number_of(const json_t *json, const char *name);
-
-bool flag_of(const json_t *json, const char *name);
-
-/** Sort an array in place. `compare` gets the addresses of two json_t pointers, as from qsort(). */
-void sort_items(json_t *items, int (*compare)(const void *a, const void *b));
-
-/** For such a `compare`: the ascending order of two items by the number of their member `name`. */
-int compare_members(const void *a, const void *b, const char *name);
 
 /** Zeroed memory, to be freed with free(). Never NULL: without memory the program ends. */
 void *new_array(size_t count, size_t size);

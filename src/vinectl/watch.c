@@ -86,6 +86,7 @@ static char *capture(const struct context *context, command_fn command, enum out
         (void)dup2(ends[1], STDOUT_FILENO);
         (void)dup2(ends[1], STDERR_FILENO);
         enum outcome result = command(context);
+        scratch_clear();
         (void)fflush(stdout);
         _exit((int)result);
     }
@@ -180,7 +181,7 @@ enum outcome watch_command(const struct context *context, command_fn command)
     }
     for (;;) {
         enum outcome outcome = command(context);
-        gv_report_memory_clear(scratch);
+        scratch_clear();
         if (!context->json && !is_final(outcome)) {
             putchar('\n');
         }

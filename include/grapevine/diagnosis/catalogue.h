@@ -7,7 +7,6 @@
 #ifndef GV_DIAGNOSIS_CATALOGUE_H
 #define GV_DIAGNOSIS_CATALOGUE_H
 
-#include "grapevine/diagnosis/json.h"
 #include "grapevine/report/report.h"
 
 enum gv_finding_id {

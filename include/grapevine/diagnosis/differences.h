@@ -13,7 +13,6 @@
 #ifndef GV_DIAGNOSIS_DIFFERENCES_H
 #define GV_DIAGNOSIS_DIFFERENCES_H
 
-#include "grapevine/diagnosis/json.h"
 #include "grapevine/report/report.h"
 
 /** Compare the options and keys of the nodes. */
@@ -27,11 +26,14 @@ static inline bool gv_difference_is_fault(const struct gv_report_difference *dif
 
 size_t gv_differences_fault_count(const struct gv_report_differences *differences);
 
-/** An empty subject that `memory` owns. gv_json_child() gives the value of a node in it. */
+/** An empty subject that `memory` owns. */
 static inline json_t *gv_differences_open(struct gv_report_memory *memory)
 {
     return gv_report_keep(memory, json_object());
 }
+
+/** The object `name` in `parent`, such as the value of a node. It is made if need be. Borrowed. */
+json_t *gv_differences_part(json_t *parent, const char *name);
 
 /** Add a text to a value, unless it is empty. */
 void gv_differences_add_text(json_t *value, const char *text);

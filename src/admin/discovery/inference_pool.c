@@ -3,8 +3,6 @@
  */
 #include "admin/discovery/inference_pool.h"
 
-#include "grapevine/diagnosis/json.h"
-
 #include <stdio.h>
 
 #define LABEL_VALUE "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
@@ -61,7 +59,7 @@ static const char *read_ports(const json_t *targets, struct gv_pod_ports *ports)
 
 const char *gv_inference_pool_read(json_t *spec, struct gv_inference_pool *pool)
 {
-    pool->is_h2c = gv_json_is(spec, "appProtocol", "kubernetes.io/h2c");
+    pool->is_h2c = gv_kube_is(spec, "appProtocol", "kubernetes.io/h2c");
     const char *wrong = read_selector(json_object_get(spec, "selector"), pool);
     return wrong != NULL ? wrong : read_ports(json_object_get(spec, "targetPorts"), &pool->ports);
 }

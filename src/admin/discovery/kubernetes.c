@@ -78,13 +78,13 @@ static void make_unpaired_regular(json_t *workers)
     json_t *body;
     json_object_foreach(workers, url, body)
     {
-        if (gv_json_is(body, "worker_type", gv_pool_name(GV_POOL_PREFILL))) {
+        if (gv_kube_is(body, "worker_type", gv_pool_name(GV_POOL_PREFILL))) {
             return;
         }
     }
     json_object_foreach(workers, url, body)
     {
-        if (gv_json_is(body, "worker_type", gv_pool_name(GV_POOL_DECODE))) {
+        if (gv_kube_is(body, "worker_type", gv_pool_name(GV_POOL_DECODE))) {
             json_t *copy = json_copy(body); /* the cache keeps the original */
             (void)json_object_set_new(copy, "worker_type",
                                       json_string(gv_pool_name(GV_POOL_REGULAR)));

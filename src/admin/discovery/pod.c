@@ -22,7 +22,7 @@
 /* `map` is "labels" or "annotations". */
 static const char *value_of(const json_t *pod, const char *map, const char *key)
 {
-    return gv_json_text(json_object_get(json_object_get(pod, "metadata"), map), key);
+    return gv_kube_text(json_object_get(json_object_get(pod, "metadata"), map), key);
 }
 
 static struct gv_pod_ports one_port(uint16_t port)
@@ -61,7 +61,7 @@ static struct gv_pod_ports active_ports(const json_t *pod, const struct gv_pod_p
     const char *key =
         json_object_get(annotations, ACTIVE_PORTS) != NULL ? ACTIVE_PORTS : OLD_ACTIVE_PORTS;
     struct gv_pod_ports active = {.count = 0};
-    if (json_object_get(annotations, key) != NULL && gv_json_is(annotations, key, "")) {
+    if (json_object_get(annotations, key) != NULL && gv_kube_is(annotations, key, "")) {
         return active;
     }
     struct gv_pod_ports named = read_ports(pod, key, *targets);
@@ -174,8 +174,8 @@ static json_t *read_pod(const json_t *pod, const void *context)
     const json_t *status = json_object_get(pod, "status");
     struct gv_addr addr;
     if (gv_kube_metadata(pod, "deletionTimestamp")[0] != '\0' ||
-        strcmp(gv_json_text(status, "phase"), "Running") != 0 ||
-        gv_addr_parse(gv_slice_text(gv_json_text(status, "podIP")), 1, &addr) != GV_OK) {
+        strcmp(gv_kube_text(status, "phase"), "Running") != 0 ||
+        gv_addr_parse(gv_slice_text(gv_kube_text(status, "podIP")), 1, &addr) != GV_OK) {
         return NULL;
     }
     if (role == GV_POD_ROUTER) { /* it is not ready before it has joined the mesh */

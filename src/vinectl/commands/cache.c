@@ -168,8 +168,7 @@ static enum outcome print_prefill(const struct context *context, const struct wi
     }
     list_senders(&table, &prefill->senders);
     bool is_valid = selection_apply(&selection, &table, MEMBER(json, prefill, senders));
-    struct gv_report_prefill_sender_list selected =
-        GV_REPORT_DECODE(&overview->memory, prefill, json).senders;
+    struct gv_report_prefill_sender_list selected = DECODE(prefill, json).senders;
     table_drop_if_empty(&table, "LOADED");
     if (is_valid && context->json) {
         print_json(json_incref(json));
@@ -278,8 +277,7 @@ enum outcome cache_command(const struct context *context)
     const char *sought = sought_sender(&context->selection);
     char *path =
         request_path_with(window->path, "prefill_sender", sought[0] != '\0' ? sought : NULL);
-    struct overview overview;
-    overview_init(&overview, ask_one(context, path, gv_slice_of(NULL, 0), &outcome));
+    struct overview overview = overview_of(ask_one(context, path, gv_slice_of(NULL, 0), &outcome));
     free(path);
     size_t counted = overview.report.prefill.node_count;
     size_t live = count_live_nodes(&overview.report);
@@ -295,6 +293,5 @@ enum outcome cache_command(const struct context *context)
                     counted, live, overview.report.node);
         outcome = OUTCOME_PARTIAL;
     }
-    overview_deinit(&overview);
     return outcome;
 }

@@ -86,7 +86,7 @@ static bool compare_source(struct gv_report_differences *differences, const stru
     ask_each(context, (struct question){.path = source->path}, answers);
     GV_EACH (answer, *answers) {
         if (answer->json != NULL) {
-            source->read(gv_json_child(subject, answer->node), answer->json);
+            source->read(gv_differences_part(subject, answer->node), answer->json);
         }
     }
     return gv_differences_compare(scratch, differences, source->name, source->kind, subject);

@@ -30,11 +30,10 @@ static enum outcome print_events(const struct context *context, const struct ove
 enum outcome events_command(const struct context *context)
 {
     enum outcome outcome = OUTCOME_OK;
-    struct overview overview;
-    overview_init(&overview, ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome));
+    struct overview overview =
+        overview_of(ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome));
     if (overview.json != nullptr) {
         outcome = print_events(context, &overview);
     }
-    overview_deinit(&overview);
     return outcome;
 }

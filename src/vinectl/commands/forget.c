@@ -104,7 +104,7 @@ static size_t await_forgotten(const struct context *context, struct answers *ans
     uint64_t until_ms = gv_clock_us() / 1000 + context->timeout_ms;
     for (;;) {
         size_t listing = 0;
-        gv_report_memory_clear(scratch);
+        scratch_clear();
         ask_each(context, list_nodes, answers);
         GV_EACH (answer, *answers) {
             listing += lists_any(&DECODE(nodes, answer->json), names);

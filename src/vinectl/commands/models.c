@@ -223,7 +223,7 @@ static enum outcome await_change(const struct context *context, json_t *result)
         if (behind.count > 0) {
             pause_ms(POLL_MS);
         }
-        gv_report_memory_clear(scratch);
+        scratch_clear();
         behind = (struct gv_report_line_list){};
         change = DECODE(rule_change, result);
         ask_each(context, (struct question){.path = PATH}, &answers);

@@ -116,12 +116,13 @@ static json_t *matrix_json(const struct gv_report_nodes_list *lists,
 {
     json_t *matrix = gv_report_keep(scratch, json_object());
     GV_EACH (list, *lists) {
-        json_t *row = gv_json_child(matrix, list->node);
+        json_t *row = json_object();
         GV_EACH (column, *names) {
             json_object_set_new(
                 row, column->text,
                 json_string(state_name(GV_REPORT_FIND(list->nodes, name, column->text))));
         }
+        json_object_set_new(matrix, list->node, row);
     }
     return matrix;
 }

@@ -255,7 +255,7 @@ enum outcome status_command(const struct context *context)
     struct gv_findings findings = {.memory = scratch};
     struct overview *overview = &summary.overview;
     judge_nodes(&findings, context, &answers, &summary);
-    overview_init(overview, ask_overview(context, &answers));
+    *overview = overview_of(ask_overview(context, &answers));
     print_tables(context, &answers, &summary);
     summary.findings = gv_judge_list(&findings, &overview->report);
     const char *problem = gv_judge_complaint(&findings, &overview->report, summary.workers);
@@ -268,7 +268,6 @@ enum outcome status_command(const struct context *context)
         print_verdict(&answers, &summary, problem);
     }
     outcome = answers_outcome(&answers, problem[0] == '\0');
-    overview_deinit(overview);
     answers_deinit(&answers);
     return outcome;
 }

@@ -249,8 +249,8 @@ static void print_all(const struct context *context, struct overview *overview, 
 enum outcome top_command(const struct context *context)
 {
     enum outcome outcome = OUTCOME_OK;
-    struct overview overview;
-    overview_init(&overview, ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome));
+    struct overview overview =
+        overview_of(ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome));
     if (overview.json != nullptr) {
         outcome = outcome_of(&overview.report);
         if (context->json) {
@@ -259,6 +259,5 @@ enum outcome top_command(const struct context *context)
             print_all(context, &overview, outcome == OUTCOME_PARTIAL);
         }
     }
-    overview_deinit(&overview);
     return outcome;
 }

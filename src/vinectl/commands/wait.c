@@ -136,7 +136,7 @@ enum outcome wait_command(const struct context *context)
     attempt.quiet = true;
     while (!is_true && passed_ms < context->timeout_ms && outcome != OUTCOME_REFUSED) {
         struct answers answers;
-        gv_report_memory_clear(scratch);
+        scratch_clear();
         uint64_t left_ms = context->timeout_ms - passed_ms;
         attempt.timeout_ms = left_ms < ATTEMPT_MS ? left_ms : ATTEMPT_MS;
         bool is_answered =

@@ -188,7 +188,7 @@ enum outcome worker_wait(const struct context *context, const char *url, enum wo
             shown_ms = now_ms;
         }
         held = holds;
-        gv_report_memory_clear(scratch);
+        scratch_clear();
         pause_ms(PAUSE_MS);
     }
 }

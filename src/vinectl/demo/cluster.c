@@ -236,7 +236,7 @@ static enum outcome await_nodes(const struct cluster *cluster)
                 print_error("after %d s, the node %s %s", READY_S, demo_node_names[i], obstacle);
                 return OUTCOME_TIMEOUT;
             }
-            gv_report_memory_clear(scratch);
+            scratch_clear();
             pause_ms(POLL_MS);
         }
     }

@@ -2,7 +2,6 @@
  * The spec of an InferencePool, and the workers that its pods stand for.
  */
 #include "admin/discovery/inference_pool.h"
-#include "grapevine/diagnosis/json.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -83,7 +82,7 @@ static const char *workers_with(const char *map, const char *key, const char *va
     {
         size_t len = strlen(text);
         (void)snprintf(text + len, sizeof text - len, "%s%s%s", len > 0 ? " " : "",
-                       gv_json_text(body, "worker_type"), url + strlen("http://192.0.2.1"));
+                       gv_kube_text(body, "worker_type"), url + strlen("http://192.0.2.1"));
     }
     json_decref(workers);
     json_decref(pod);
