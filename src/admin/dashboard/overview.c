@@ -96,6 +96,13 @@ static void keep_newest(struct gv_overview *overview, struct gv_report_request_l
     }
 }
 
+static int by_model(const void *first, const void *second)
+{
+    const struct gv_report_model_token_times *a = first;
+    const struct gv_report_model_token_times *b = second;
+    return strcmp(a->model, b->model);
+}
+
 static void add_report(struct gv_overview *overview, struct gv_report_node *node,
                        const struct gv_report_part *report)
 {
@@ -121,6 +128,7 @@ static void add_report(struct gv_overview *overview, struct gv_report_node *node
     add_to_workers(overview, node->name, report);
     keep_newest(overview, &overview->decisions, &report->decisions, node->name);
     keep_newest(overview, &overview->failures, &report->failures, node->name);
+    GV_REPORT_SORT(&report->model_token_times, by_model); /* Each group looks for its own. */
     GV_REPORT_APPEND(memory, &overview->reports, report);
 }
 
@@ -250,10 +258,13 @@ static void set_model_times(struct gv_overview *overview, const char *model,
                             struct gv_report_traffic *traffic)
 {
     const char *name = model[0] != '\0' ? model : GV_MODEL_UNKNOWN;
+    const struct gv_report_model_token_times sought = {.model = name};
     struct gv_token_times times = {};
     GV_EACH (report, overview->reports) {
+        const struct gv_report_model_token_times_list *all = &report->model_token_times;
         const struct gv_report_model_token_times *own =
-            GV_REPORT_FIND(report->model_token_times, model, name);
+            all->count > 0 ? bsearch(&sought, all->items, all->count, sizeof sought, by_model)
+                           : nullptr;
         if (own != nullptr) {
             gv_token_times_add_reported(&times, &own->times,
                                         gv_figures_per_window(report->window_ms));

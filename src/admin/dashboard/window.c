@@ -260,12 +260,12 @@ static struct gv_report_model_waits describe_wait(struct gv_report_memory *memor
     return waits;
 }
 
-/* Add `times` to those of a model, and to `total`. */
+/* Add `times` to those of a model, and to `total`. `model` is its item in `models`, or NULL. */
 static void add_token_times(struct gv_report_memory *memory,
-                            struct gv_report_model_token_times_list *models, const char *name,
+                            struct gv_report_model_token_times_list *models,
+                            struct gv_report_model_token_times *model, const char *name,
                             struct gv_token_times *times, struct gv_token_times *total)
 {
-    struct gv_report_model_token_times *model = GV_REPORT_FIND(*models, model, name);
     gv_token_times_add(total, times, 1);
     if (model != nullptr) {
         gv_token_times_add_reported(times, &model->times, 1);
@@ -289,22 +289,25 @@ static struct gv_report_part report_times(struct gv_report_memory *memory,
     struct gv_slice name;
     void *value;
     struct gv_report_part report = {};
+    struct gv_report_model_token_times_list *models = &report.model_token_times;
     struct gv_token_times total = {};
     for (size_t at = 0; gv_map_next(&window->models, &at, &name, &value);) {
         const struct model_times *model = value;
         struct gv_token_times times = model->now;
         gv_token_times_add(&times, &model->readings[window->oldest], -1);
-        add_token_times(memory, &report.model_token_times, copy_key(memory, name), &times, &total);
+        add_token_times(memory, models, nullptr, copy_key(memory, name), &times, &total);
     }
     uint32_t count;
     struct gv_wait_row *rows = gv_wait_census_copy(now_ms, &count);
     for (uint32_t row = 0; row < count; row++) {
+        const char *model = rows[row].group.model;
         struct gv_report_model_waits waits = describe_wait(memory, &rows[row]);
         struct gv_token_times times = {};
         for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
             times.of[GV_TOKEN_TIME_WAITING][i] = rows[row].buckets[i];
         }
-        add_token_times(memory, &report.model_token_times, rows[row].group.model, &times, &total);
+        add_token_times(memory, models, GV_REPORT_FIND(*models, model, model), model, &times,
+                        &total);
         GV_REPORT_APPEND(memory, &report.waits, &waits);
     }
     gv_mem_free(GV_MEM_GENERAL, rows);
