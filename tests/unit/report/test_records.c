@@ -211,6 +211,23 @@ static void an_absent_figure_differs_from_zero_and_a_malformed_one_is_absent(voi
     gv_report_memory_deinit(&memory);
 }
 
+static void an_id_keeps_all_its_bits_and_an_integer_its_sign(void)
+{
+    gv_report_memory_init(&memory);
+    json_t *json = parse("{\"boot_id\":9223372036854775807,\"clock_offset_ms\":-9007199254740992}");
+    struct gv_report_member member = GV_REPORT_DECODE(&memory, member, json);
+    member = GV_REPORT_DECODE(&memory, member,
+                              gv_report_keep(&memory, GV_REPORT_ENCODE(&memory, member, &member)));
+    CU_ASSERT_EQUAL(member.boot_id, INT64_MAX);
+    CU_ASSERT_EQUAL(member.clock_offset_ms.value, -(int64_t)GV_REPORT_EXACT_COUNT);
+    CU_ASSERT_FALSE(member.clock_off.is_known);
+    member = GV_REPORT_DECODE(&memory, member,
+                              parse("{\"boot_id\":-1,\"clock_offset_ms\":-9007199254740993}"));
+    CU_ASSERT_EQUAL(member.boot_id, 0);
+    CU_ASSERT_FALSE(member.clock_offset_ms.is_known);
+    gv_report_memory_deinit(&memory);
+}
+
 static void a_text_that_is_no_utf8_is_written_with_escapes(void)
 {
     const struct gv_report_alarm alarm = {.text = "a\xff"};
@@ -354,6 +371,7 @@ static void a_report_for_which_memory_ran_out_is_not_encoded(void)
 GV_SUITE("report/records", GV_CASE(valid_json_returns_unchanged_and_other_json_becomes_valid),
          GV_CASE(the_options_of_each_row_fit_its_type),
          GV_CASE(an_absent_figure_differs_from_zero_and_a_malformed_one_is_absent),
+         GV_CASE(an_id_keeps_all_its_bits_and_an_integer_its_sign),
          GV_CASE(a_text_that_is_no_utf8_is_written_with_escapes),
          GV_CASE(each_field_is_merged_by_its_rule_and_lists_keep_their_order),
          GV_CASE(the_least_known_figure_and_any_true_flag_win),
