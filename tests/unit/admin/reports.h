@@ -7,8 +7,10 @@
 static inline struct gv_report_memory *memory(void)
 {
     static struct gv_report_memory kept;
-    if (kept.kept == nullptr) {
+    static bool is_ready;
+    if (!is_ready) {
         gv_report_memory_init(&kept);
+        is_ready = true;
     }
     return &kept;
 }
