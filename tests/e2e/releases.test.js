@@ -74,6 +74,8 @@ const compare = async (t, version, [engine, spare], keyFile) => {
       if (/queues\/abort\.post\.requestBody.*\.rid\.(type|minLength)/.test(field)) oldFields.delete(field);
       // These objects were described only as a whole, and now list their members.
       if (/schemas\.(Overview\.properties\.providers\.items\.(additionalProperties|description)|Report\.properties\.((attainment|overflow)\.additionalProperties: |tenants(\.additionalProperties){2}))/.test(field)) oldFields.delete(field);
+      // The same holds for these members of a node's report, of which the histograms now refer to a schema of their own.
+      if (/schemas\.Report\.properties\.((history\.items\.properties\.)?token_times\.(type|additionalProperties)|(status|config|keys|causes|prefill)\.additionalProperties|(waits|model_token_times)\.additionalProperties: )/.test(field)) oldFields.delete(field);
     }
     await assertKept(oldFields, 400, async () => {
       // A report omits figures that are zero lately.

@@ -46,6 +46,7 @@ def finding_kinds() -> list[str]:
 
 # What SCHEMA(name) stands for.
 NAMED = {
+    "null": anything(type="null"),
     "anything": anything(),
     "rank_apis": array(word("chat, completions, responses, messages")),
     "model": ref("Model"),
