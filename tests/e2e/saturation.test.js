@@ -73,7 +73,11 @@ describe('why it is slow', { concurrency: true }, () => {
 
   test('caches that are far smaller than they say', async (t) => {
     const node = await startFleet(t, ['--count 2 --max-running 2 --prefill-tps 5000 --kv-tokens 500000 --capacity-tokens 2000 --told-tokens 500000']);
-    load(node, 60, (client, turn) => ({ content: `${`${client} vine `.repeat(600)}${turn}` }));
+    const requestOf = (client, turn) => ({ content: `${`${client} vine `.repeat(600)}${turn}` });
+    // A miss counts only if the earlier prompt cannot still be queued. So all first turns end before the load begins, and
+    // the evidence does not depend on how closely the clients start.
+    await Promise.all(Array.from({ length: 60 }, (_, client) => chat(node, { ...STREAM, ...requestOf(client, 'x') })));
+    load(node, 60, requestOf);
     assert.match((await saturationFor(node, 'cache_misses')).remedy, /prefix caching/);
   });
 
