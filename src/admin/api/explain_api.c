@@ -68,12 +68,16 @@ static struct gv_report_candidate describe_candidate(struct gv_report_memory *me
         const struct gv_report_named_number cost = {gv_cost_name(i), candidate->costs[i]};
         GV_REPORT_APPEND(memory, &out.costs, &cost);
     }
+    const struct gv_load_belief belief = gv_load_belief(load, candidate->worker);
+    double bytes = (double)prompt_bytes;
+    double loaded = (double)candidate->loaded_bytes;
+    double computed = fmax(bytes - (double)candidate->held_bytes - loaded, 0);
+    out.prefill_ms =
+        gv_known_number(gv_service_prefill_ms(&belief.service, computed, bytes - computed));
+    out.output_token_ms = gv_known_number(gv_service_token_ms(&belief.service, 0, bytes));
     if (gv_store_of(load, candidate->worker).kind != GV_STORE_NONE) {
-        double token_bytes = gv_load_belief(load, candidate->worker).bytes_per_token;
-        double loaded = (double)candidate->loaded_bytes;
-        double computed = fmax((double)prompt_bytes - (double)candidate->held_bytes - loaded, 0);
-        out.loaded_tokens = gv_known_count((uint64_t)llround(loaded / token_bytes));
-        out.computed_tokens = gv_known_count((uint64_t)llround(computed / token_bytes));
+        out.loaded_tokens = gv_known_count((uint64_t)llround(loaded / belief.bytes_per_token));
+        out.computed_tokens = gv_known_count((uint64_t)llround(computed / belief.bytes_per_token));
     }
     return out;
 }
