@@ -54,7 +54,7 @@ static bool is_selected(const struct gv_worker *worker, const char *selector)
                                      gv_worker_engine_url(worker->url).len, "engine",
                                      engine_kind(worker), "model", gv_worker_first_model(worker),
                                      "worker_type", gv_pool_name(worker->pool), "connection_mode",
-                                     "http", "health", gv_worker_info_status(worker)));
+                                     "http", "health", gv_worker_info_status(worker->state)));
     bool matches = facts != NULL && gv_selector_match(selector, facts).matches;
     json_decref(facts);
     return matches;

@@ -63,14 +63,14 @@ static void add_lists(struct gv_report_memory *memory, struct gv_mesh *mesh,
     }
 }
 
-const char *gv_worker_info_status(const struct gv_worker *worker)
+const char *gv_worker_info_status(enum gv_worker_state state)
 {
     static const char *const status[GV_WORKER_STATE_COUNT] = {
         [GV_WORKER_PENDING] = "pending",     [GV_WORKER_READY] = "ready",
         [GV_WORKER_NOT_READY] = "not_ready", [GV_WORKER_DRAINING] = "draining",
         [GV_WORKER_REFUSED] = "failed",
     };
-    return status[worker->state];
+    return status[state];
 }
 
 const char *gv_worker_info_engine_url(struct gv_report_memory *memory,
@@ -97,7 +97,7 @@ struct gv_report_worker_info gv_worker_info_describe(struct gv_report_memory *me
         .priority = worker->priority,
         .cost = worker->cost,
         .is_healthy = worker->state == GV_WORKER_READY,
-        .status = gv_worker_info_status(worker),
+        .status = gv_worker_info_status(worker->state),
         .load = load.own_count + load.remote_count,
         .reason = worker->reason,
         .context_tokens = worker->context_tokens,

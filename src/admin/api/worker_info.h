@@ -13,8 +13,8 @@ struct gv_report_worker_info gv_worker_info_describe(struct gv_report_memory *me
                                                      const struct gv_admin_parts *parts,
                                                      const struct gv_worker *worker);
 
-/** Its `status` there. Static. */
-const char *gv_worker_info_status(const struct gv_worker *worker);
+/** The `status` there of a worker in this state. Static. */
+const char *gv_worker_info_status(enum gv_worker_state state);
 
 /** The worker's URL without a rank. */
 const char *gv_worker_info_engine_url(struct gv_report_memory *memory,

@@ -3,6 +3,7 @@
 
 #include "admin/api/providers_api.h"
 #include "admin/api/queue_state.h"
+#include "admin/api/worker_info.h"
 #include "admin/dashboard/overflow.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
@@ -201,11 +202,6 @@ static const char *why_failing(struct gv_overview *overview, const struct gv_wor
 static struct gv_report_worker describe_worker(struct gv_overview *overview,
                                                const struct gv_worker *worker)
 {
-    static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_PENDING] = "pending",
-                                                              [GV_WORKER_READY] = "ready",
-                                                              [GV_WORKER_NOT_READY] = "not_ready",
-                                                              [GV_WORKER_DRAINING] = "draining",
-                                                              [GV_WORKER_REFUSED] = "failed"};
     struct gv_report_memory *memory = &overview->memory;
     const struct gv_proxy_shared *shared = overview->parts->shared;
     const struct gv_overview_worker *sums = sums_of(overview, worker);
@@ -216,7 +212,7 @@ static struct gv_report_worker describe_worker(struct gv_overview *overview,
         gv_worker_is_loopback_only(worker) ? GV_WORKER_READY : worker->state;
     struct gv_report_worker described = {
         .url = gv_report_text(memory, worker->url),
-        .state = failure != nullptr ? "failing" : states[state],
+        .state = failure != nullptr ? "failing" : gv_worker_info_status(state),
         .reason = is_ready ? gv_or_empty(failure) : gv_report_text(memory, worker->reason),
         .listed_only_by = describe_listers(overview, worker),
         .model_count = worker->model_count,

@@ -5,6 +5,7 @@
  * that was started without a flag is a usual fault. Only the ranks of one engine share an exam,
  * since they share a command line.
  */
+#include "admin/api/worker_info.h"
 #include "admin/doctor/doctor.h"
 #include "admin/doctor/exam.h"
 #include "admin/fan_out.h"
@@ -66,9 +67,8 @@ static bool is_selected(const struct gv_worker *worker, struct gv_slice name)
 
 static void add_engine(struct run *run, const struct gv_worker *worker)
 {
-    struct gv_slice url = gv_worker_engine_url(worker->url);
     const struct gv_report_exam result = {
-        .url = gv_report_print(&run->memory, "%.*s", (int)url.len, (const char *)url.data),
+        .url = gv_worker_info_engine_url(&run->memory, worker),
         .kind = worker->runtime,
         .pool = gv_pool_name(worker->pool),
         .model = worker->model_count > 0 ? worker->models[0] : nullptr,
