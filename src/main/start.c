@@ -148,6 +148,11 @@ bool gv_start_awaits_own_engine(struct gv_node *node, char reason[GV_PROXY_REASO
     if (is_over) {
         return false;
     }
+    if (gv_mesh_has_loopback_worker_under_way(node->mesh)) {
+        (void)snprintf(reason, GV_PROXY_REASON_BYTES,
+                       "its own engines are not among the workers of the cluster yet");
+        return true;
+    }
     const struct gv_registry_view *view = gv_registry_acquire(node->registry);
     struct gv_own_engines own = gv_registry_own_engines(view);
     bool awaits = own.unready != NULL && own.is_one_of_many;

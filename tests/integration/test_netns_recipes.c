@@ -160,7 +160,30 @@ static void a_node_awaits_each_engine_of_its_host_that_is_not_drained(void)
     gv_hosts_close(&fleet);
 }
 
+/* A node lists its own engine only once it has joined. By then it could serve with another one. */
+static void a_node_that_joins_slowly_is_never_ready_before_its_engine(void)
+{
+    gv_hosts_open_empty(&fleet, 5);
+    start_node(0, LOCAL);
+    start_engine(1, EXPOSED);
+    for (size_t host = 2; host < 5; host++) {
+        gv_lan_deafen(&fleet.lan, host, 0, true);
+        start_node(host, ARGS("--mesh-sync-timeout-secs", "600", "--worker-urls",
+                              "http://localhost:8000", "http://10.77.0.2:8000"));
+        gv_test_outlast_ms(1000 * host);
+        gv_lan_deafen(&fleet.lan, host, 0, false);
+        GV_AWAIT(is_ready(host) ||
+                 says(host, GV_HOSTS_HTTP_PORT, "/readiness", "its own engine http://localhost"));
+        CU_ASSERT_FALSE_FATAL(is_ready(host));
+        CU_ASSERT_FALSE(gv_process_has_said(&fleet.nodes[host].process, "node.ready"));
+        start_engine(host, EXPOSED);
+        GV_AWAIT(is_ready(host));
+    }
+    gv_hosts_close(&fleet);
+}
+
 GV_COARSE_VIRTUAL_SUITE("integration/netns_recipes",
                         GV_CASE(the_slurm_job_begins_its_work_when_all_engines_are_ready),
                         GV_CASE(a_rolling_update_of_the_daemon_set_stops_one_engine_at_a_time),
+                        GV_CASE(a_node_that_joins_slowly_is_never_ready_before_its_engine),
                         GV_CASE(a_node_awaits_each_engine_of_its_host_that_is_not_drained))

@@ -185,6 +185,10 @@ uint32_t gv_mesh_opinions(struct gv_mesh *mesh, struct gv_mesh_opinion *opinions
 /** Is a worker still pending at this node that another node reports as ready? Any thread. */
 bool gv_mesh_has_unchecked_worker(struct gv_mesh *mesh);
 
+/** Has this node been given a worker on loopback that is not in the registry yet? It gets there
+ * only after the node has joined, however long that takes. Any thread. */
+bool gv_mesh_has_loopback_worker_under_way(struct gv_mesh *mesh);
+
 /**
  * A digest that is equal on two nodes exactly when their live tries are equal. Walks all tries, so
  * compute it on request and not on a timer. Any thread. Errors: GV_ENOMEM.

@@ -9,11 +9,13 @@
  * shared. If only some nodes renamed their engine, the others would see those engines beside one
  * worker with the load of all the rest, and overload them.
  */
+#include "grapevine/mesh/view.h"
 #include "grapevine/net/source.h"
 #include "grapevine/routing/workers/labels.h"
 #include "grapevine/routing/workers/loopback.h"
 #include "mesh/mesh_internal.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -178,14 +180,15 @@ static void list_as(struct gv_mesh *mesh, struct given *given, const struct gv_w
     gv_listed_workers_put(mesh, named);
 }
 
-static bool is_checked(struct gv_mesh *mesh, const char *url)
+/* Is the worker in the registry, or has an operator kept it out? */
+static bool has_arrived(struct gv_mesh *mesh, const char *url, bool must_be_checked)
 {
     const struct gv_shared_record *record = gv_gossip_find_engine(mesh->gossip, gv_slice_text(url));
     const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
     const struct gv_worker *worker = record != NULL ? gv_registry_find(view, record->key) : NULL;
-    bool has_state = worker != NULL && worker->state != GV_WORKER_PENDING;
+    bool is_there = worker != NULL && (!must_be_checked || worker->state != GV_WORKER_PENDING);
     gv_registry_release(mesh->options.registry, view);
-    return has_state || gv_overrides_is_removed(mesh, url);
+    return is_there || gv_overrides_is_removed(mesh, url);
 }
 
 /* Returns whether the list has changed. */
@@ -210,7 +213,7 @@ static bool follow_given(struct gv_mesh *mesh, struct given *given)
         list_as(mesh, given, wanted);
         return true;
     }
-    if (given->former[0] != '\0' && is_checked(mesh, given->name)) {
+    if (given->former[0] != '\0' && has_arrived(mesh, given->name, true)) {
         unlist(mesh, given, given->former);
         return true;
     }
@@ -345,6 +348,12 @@ void gv_loopback_workers_list(struct gv_mesh *mesh, const struct gv_worker *work
     gv_worker_copy(&given->worker, given->models, worker);
     given->is_changed = true;
     mesh->loopback_workers.has_change = true;
+    atomic_store(&mesh->loopback_workers.are_under_way, true);
+}
+
+bool gv_mesh_has_loopback_worker_under_way(struct gv_mesh *mesh)
+{
+    return atomic_load(&mesh->loopback_workers.are_under_way);
 }
 
 void gv_loopback_workers_readmit(struct gv_mesh *mesh, const char *url)
@@ -363,7 +372,7 @@ bool gv_loopback_workers_follow(struct gv_mesh *mesh, struct gv_now now)
     struct gv_loopback_workers *own = &mesh->loopback_workers;
     char former_name[GV_ADDR_TEXT_BYTES];
     struct gv_slice url;
-    void *given;
+    void *value;
     if (!gv_node_hosts_may_differ(mesh)) {
         return false;
     }
@@ -380,9 +389,14 @@ bool gv_loopback_workers_follow(struct gv_mesh *mesh, struct gv_now now)
     bool is_provisional = own->by_url.count > 0 && !mesh->hosts.has_seen_peer;
     bool has_new_list = is_provisional != own->is_provisional;
     own->is_provisional = is_provisional;
-    for (size_t at = 0; gv_map_next(&own->by_url, &at, &url, &given);) {
+    bool were_under_way = atomic_load(&own->are_under_way);
+    bool are_under_way = false;
+    for (size_t at = 0; gv_map_next(&own->by_url, &at, &url, &value);) {
+        struct given *given = value;
         has_new_list = follow_given(mesh, given) || has_new_list;
+        are_under_way = are_under_way || (were_under_way && !has_arrived(mesh, given->name, false));
     }
+    atomic_store(&own->are_under_way, are_under_way);
     if (mesh->hosts.name[0] != '\0' &&
         (strcmp(former_name, mesh->hosts.name) != 0 ||
          own->followed_version != gv_registry_version(mesh->options.registry))) {
