@@ -33,11 +33,14 @@ static void short_chats_finish_as_many_turns_as_longer_ones(void)
     GV_ASSERT_THAT(turns[1], >=, turns[0]);
 }
 
+/* A response takes few, long steps. CPU time passes on the virtual clock too, so with many short
+ * ones a busy machine would limit the turns, and not the engines. */
 static void sessions_spread_to_an_added_engine_within_a_minute(void)
 {
-    struct gv_world_node *node = gv_world_start_with(&world, 1, ARGS("--speed", "1"), NULL);
+    struct gv_world_node *node = gv_world_start_with(
+        &world, 1, ARGS("--speed", "1", "--decode-ms", "65", "--per-running-ms", "7.5"), NULL);
     begin_sessions(16, 10000, 500);
-    sessions.response_tokens = 100;
+    sessions.response_tokens = 10;
     (void)play(40);
     long alone = play(20);
     char body[128];
