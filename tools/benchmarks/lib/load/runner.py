@@ -18,7 +18,7 @@ from launcher.process import NotReadyError, Processes
 from ..run import BenchmarkError, machine, output_of
 from ..simulated_gpu.validity import Validity
 from . import contenders
-from .contenders import OFF, TARGET, Routers, Start
+from .contenders import DEFAULT, OFF, TARGET, Routers, Start
 from .estimates import LowSize, estimates_of
 from .fleets.engines import Engines
 from .plan import Setups
@@ -176,6 +176,8 @@ class Runner:
         version = output_of(point.contender.program or self.site.binaries / "grapevine", "--version").partition("\n")[0]
         validity = Validity.between(gpus_before, gpus) if gpus_before and gpus else None
         record = replace(record, estimates=estimates_of(routers.nodes), low_size_s=low_size.longest_s)
+        if point.contender.name == DEFAULT and routers.nodes:
+            record = replace(record, times=fleet.compare_times(self.site, engines, routers.nodes[0]))
         return replace(record, machine=machine(), version=version, validity=validity)
 
     def measure(self, point: Point, records: Records, starts_left: int = STARTS_MAX) -> Record:

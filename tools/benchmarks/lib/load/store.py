@@ -40,6 +40,7 @@ class Record:
     is_searched: bool = False  # a search chose its load
     estimates: Json = field(default_factory=dict)  # of the admin API after the load, by the engine's URL
     low_size_s: float | None = None  # on simulated GPUs; see estimates.py
+    times: dict[str, list[float]] = field(default_factory=dict)  # on a real GPU; see engine_times.py
 
     @property
     def figures(self) -> Figures:

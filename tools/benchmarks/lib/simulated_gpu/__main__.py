@@ -139,7 +139,7 @@ def main() -> int:
     try:
         tokenizer = make_tokenizer()
         for name in set(options.profiles):
-            write_model(folder / name, PROFILES[name], tokenizer)
+            write_model(folder / name, PROFILES[name].config, tokenizer)
         for number, name in enumerate(options.profiles):
             port = options.port + number if options.port else free_port()
             engines.append(start_engine(options.engine, name, folder, port, options.flags))

@@ -11,9 +11,9 @@ import itertools
 import json
 import string
 import sysconfig
+from collections.abc import Iterable, Mapping
 from pathlib import Path
-
-from .profiles import Profile
+from typing import Any
 
 SPECIAL_TOKENS = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"]
 END_ID = SPECIAL_TOKENS.index("<|im_end|>")
@@ -36,31 +36,49 @@ def token_at(position: int, end_position: int | None) -> int:
     return END_ID if position == end_position else FIRST_WORD_ID + position * WORD_STRIDE % len(WORDS)
 
 
-def make_tokenizer() -> str:
-    """The content of tokenizer.json."""
-    from tokenizers import Tokenizer, decoders, models, pre_tokenizers, trainers
+def _empty_tokenizer() -> Any:
+    from tokenizers import Tokenizer, decoders, models, pre_tokenizers
 
-    library = Path(sysconfig.get_path("stdlib"))
     tokenizer = Tokenizer(models.BPE(ignore_merges=True))
     tokenizer.pre_tokenizer = pre_tokenizers.ByteLevel(add_prefix_space=False)
     tokenizer.decoder = decoders.ByteLevel()
-    alphabet = pre_tokenizers.ByteLevel.alphabet()
-    trainer = trainers.BpeTrainer(vocab_size=TRAINED_TOKENS, initial_alphabet=alphabet, show_progress=False)
-    files = sorted([*library.glob("*.py"), *library.glob("pydoc_data/*.py")])
-    tokenizer.train_from_iterator((file.read_text(errors="replace") for file in files), trainer)
+    return tokenizer
 
+
+def _with_words(tokenizer: Any, words: Iterable[str], others: Iterable[str]) -> str:
+    """The content of tokenizer.json. The special tokens come first, then the words, and then the others."""
     made = json.loads(tokenizer.to_str())
     space = tokenizer.pre_tokenizer.pre_tokenize_str(" a")[0][0][0]  # as a byte-level vocabulary writes it
-    tokens = dict.fromkeys([*SPECIAL_TOKENS, *(space + word for word in WORDS), *made["model"]["vocab"]])
+    tokens = dict.fromkeys([*SPECIAL_TOKENS, *(space + word for word in words), *others])
     made["model"]["vocab"] = {token: number for number, token in enumerate(tokens)}
-    tokenizer = Tokenizer.from_str(json.dumps(made))
+    tokenizer = tokenizer.from_str(json.dumps(made))
     tokenizer.add_special_tokens(SPECIAL_TOKENS)
     return str(tokenizer.to_str())
 
 
-def write_model(folder: Path, profile: Profile, tokenizer: str) -> None:
+def make_word_tokenizer(token_count: int) -> str:
+    """For random weights, which say any token. Nearly all are words, so a response is tokenized as it was generated."""
+    tokenizer = _empty_tokenizer()
+    alphabet = sorted(tokenizer.pre_tokenizer.alphabet())
+    words = itertools.chain(WORDS, map("".join, itertools.product(string.ascii_lowercase, repeat=4)))
+    return _with_words(tokenizer, itertools.islice(words, token_count - len(SPECIAL_TOKENS) - len(alphabet)), alphabet)
+
+
+def make_tokenizer() -> str:
+    """For a simulated GPU, which says only WORDS."""
+    from tokenizers import pre_tokenizers, trainers
+
+    library, tokenizer = Path(sysconfig.get_path("stdlib")), _empty_tokenizer()
+    alphabet = pre_tokenizers.ByteLevel.alphabet()
+    trainer = trainers.BpeTrainer(vocab_size=TRAINED_TOKENS, initial_alphabet=alphabet, show_progress=False)
+    files = sorted([*library.glob("*.py"), *library.glob("pydoc_data/*.py")])
+    tokenizer.train_from_iterator((file.read_text(errors="replace") for file in files), trainer)
+    return _with_words(tokenizer, WORDS, json.loads(tokenizer.to_str())["model"]["vocab"])
+
+
+def write_model(folder: Path, shape: Mapping[str, object], tokenizer: str) -> None:
     config = {
-        **profile.config,
+        **shape,
         "vocab_size": len(json.loads(tokenizer)["model"]["vocab"]),
         "max_position_embeddings": CONTEXT_TOKENS,
         "eos_token_id": END_ID,

@@ -3,6 +3,7 @@
 The processes of one point find each other by the files of one folder, and need neither etcd nor NATS.
 """
 
+import importlib.metadata
 import json
 import shutil
 import sys
@@ -38,7 +39,9 @@ def version() -> str:
 
 
 def install() -> Path:
-    """Install it unless it is there. Returns its Python."""
+    """Install it unless it is there. Returns its Python, which is this one in a bundle for a GPU."""
+    if any(each.version == version() for each in importlib.metadata.distributions(name="ai-dynamo")):
+        return Path(sys.executable)
     home, installed = CACHE / "dynamo", CACHE / "installed-dynamo.txt"
     if not installed.exists() or installed.read_text() != PACKAGES.read_text():
         print(f"installing Dynamo {version()} into {home}", file=sys.stderr)

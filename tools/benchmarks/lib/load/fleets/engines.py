@@ -39,6 +39,10 @@ CACHE_COUNTERS = (
 )
 
 
+def _sum_of(name: str, metrics: str) -> float:
+    return sum(map(float, re.findall(rf"(?m)^{name}(?:{{.*}})? ([0-9.e+]+)", metrics)))
+
+
 def base_url(text: str) -> str:
     url = text.rstrip("/").removesuffix("/v1")
     with contextlib.suppress(ValueError):
@@ -152,5 +156,11 @@ class Engines:
                 text = self._ask(f"{url}/metrics")
                 names = next((pair for pair in CACHE_COUNTERS if f"\n{pair[0]}" in text), CACHE_COUNTERS[-1])
                 for at, name in enumerate(names):
-                    totals[at] += sum(map(float, re.findall(rf"(?m)^{name}(?:{{.*}})? ([0-9.e+]+)", text)))
+                    totals[at] += _sum_of(name, text)
         return totals[0], totals[1]
+
+    def is_idle(self) -> bool:
+        """Whether vLLM neither runs nor queues a request."""
+        return not any(
+            _sum_of("vllm:num_requests_(?:running|waiting)", self._ask(f"{url}/metrics")) for url in self.urls
+        )

@@ -4,12 +4,13 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from pathlib import Path
 
-from launcher.cluster import start_engines
+from launcher.cluster import Node, start_engines
 from launcher.loopback import url_of
 from launcher.process import Processes
 
 from ... import load_tool_setup
 from ...simulated_gpu.validity import Reading
+from ..engine_times import Times
 from ..point import Point
 from ..scale import Scale
 from ..site import Site
@@ -40,6 +41,10 @@ class Fleet(ABC):
     def read_gpus(self, engines: Engines) -> Reading | None:
         """The totals by which a run on simulated GPUs is judged."""
         return None
+
+    def compare_times(self, site: Site, engines: Engines, node: Node) -> Times:
+        """The engine's times beside the model of a node that has just served a load."""
+        return {}
 
 
 def start_mocks(group: Processes, *more: object, count: int = MOCK_SCALE.engines) -> list[int]:
