@@ -118,6 +118,7 @@ struct gv_view {
     struct gv_view_picture *current; /* owned; what readers get */
     struct gv_view_picture *spare;   /* owned; filled next; may be NULL */
     uint64_t estimated_version;      /* guarded by `lock`; see gv_mesh_estimated_version() */
+    bool has_worker_under_way;       /* likewise; see gv_mesh_has_loopback_worker_under_way() */
 };
 
 GV_MUST_USE enum gv_err gv_view_open(struct gv_mesh *mesh);
@@ -126,6 +127,7 @@ void gv_view_free(struct gv_mesh *mesh);
 void gv_view_refresh(struct gv_mesh *mesh);
 /** The estimator has been updated. */
 void gv_view_note_estimates(struct gv_mesh *mesh);
+void gv_view_note_loopback_workers(struct gv_mesh *mesh, bool are_under_way);
 /** What readers see now; for the mesh thread, borrowed until the next refresh. */
 const struct gv_mesh_view *gv_view_last(const struct gv_mesh *mesh);
 

@@ -346,6 +346,21 @@ uint64_t gv_mesh_estimated_version(struct gv_mesh *mesh)
     return version;
 }
 
+void gv_view_note_loopback_workers(struct gv_mesh *mesh, bool are_under_way)
+{
+    gv_mutex_lock(&mesh->view.lock);
+    mesh->view.has_worker_under_way = are_under_way;
+    gv_mutex_unlock(&mesh->view.lock);
+}
+
+bool gv_mesh_has_loopback_worker_under_way(struct gv_mesh *mesh)
+{
+    gv_mutex_lock(&mesh->view.lock);
+    bool has_one = mesh->view.has_worker_under_way;
+    gv_mutex_unlock(&mesh->view.lock);
+    return has_one;
+}
+
 uint64_t gv_mesh_boot_id(const struct gv_mesh *mesh)
 {
     return mesh->boot_id;

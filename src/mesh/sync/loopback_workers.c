@@ -15,7 +15,6 @@
 #include "grapevine/routing/workers/loopback.h"
 #include "mesh/mesh_internal.h"
 
-#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -348,12 +347,7 @@ void gv_loopback_workers_list(struct gv_mesh *mesh, const struct gv_worker *work
     gv_worker_copy(&given->worker, given->models, worker);
     given->is_changed = true;
     mesh->loopback_workers.has_change = true;
-    atomic_store(&mesh->loopback_workers.are_under_way, true);
-}
-
-bool gv_mesh_has_loopback_worker_under_way(struct gv_mesh *mesh)
-{
-    return atomic_load(&mesh->loopback_workers.are_under_way);
+    gv_view_note_loopback_workers(mesh, true);
 }
 
 void gv_loopback_workers_readmit(struct gv_mesh *mesh, const char *url)
@@ -389,14 +383,14 @@ bool gv_loopback_workers_follow(struct gv_mesh *mesh, struct gv_now now)
     bool is_provisional = own->by_url.count > 0 && !mesh->hosts.has_seen_peer;
     bool has_new_list = is_provisional != own->is_provisional;
     own->is_provisional = is_provisional;
-    bool were_under_way = atomic_load(&own->are_under_way);
+    bool were_under_way = gv_mesh_has_loopback_worker_under_way(mesh);
     bool are_under_way = false;
     for (size_t at = 0; gv_map_next(&own->by_url, &at, &url, &value);) {
         struct given *given = value;
         has_new_list = follow_given(mesh, given) || has_new_list;
         are_under_way = are_under_way || (were_under_way && !has_arrived(mesh, given->name, false));
     }
-    atomic_store(&own->are_under_way, are_under_way);
+    gv_view_note_loopback_workers(mesh, are_under_way);
     if (mesh->hosts.name[0] != '\0' &&
         (strcmp(former_name, mesh->hosts.name) != 0 ||
          own->followed_version != gv_registry_version(mesh->options.registry))) {

@@ -9,11 +9,10 @@
 struct gv_mesh;
 
 struct gv_loopback_workers {
-    struct gv_map by_url;       /* owned; by the URL that was given */
-    bool has_change;            /* to that map */
-    bool is_provisional;        /* it has such workers, and has seen no other node yet */
-    uint64_t followed_version;  /* of the registry, when its workers were last looked at */
-    _Atomic bool are_under_way; /* see gv_mesh_has_loopback_worker_under_way() */
+    struct gv_map by_url;      /* owned; by the URL that was given */
+    bool has_change;           /* to that map */
+    bool is_provisional;       /* it has such workers, and has seen no other node yet */
+    uint64_t followed_version; /* of the registry, when its workers were last looked at */
 };
 
 void gv_loopback_workers_open(struct gv_mesh *mesh);
