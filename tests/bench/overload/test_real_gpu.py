@@ -13,6 +13,7 @@ from unittest import mock
 import gpu as driver
 from launcher.cluster import start_engines, start_node
 from launcher.loopback import url_of
+from launcher.process import Processes
 from lib.load import engine_times
 from lib.load.fleets.engines import Engines
 from lib.load.fleets.real_gpu import RealGpu
@@ -64,7 +65,7 @@ class Runs(unittest.TestCase):
         self.enterContext(contextlib.redirect_stderr(io.StringIO()))
 
     def test_only_the_default_has_times_and_all_points_share_one_engine(self) -> None:
-        def start_mock(_fleet, _site, group, _point):
+        def start_mock(_fleet: RealGpu, _site: object, group: Processes, _point: object) -> Engines:
             return Engines(list(map(url_of, start_engines(group, "--kind", "vllm", "--decode-ms", 1))))
 
         crowd = replace(gpu.CROWD.agents, first_tokens=(100, 200), shared_tokens=10, ramp_s=0)
@@ -89,6 +90,6 @@ class Runs(unittest.TestCase):
     def test_the_sources_of_a_bundle_run_without_the_checkout(self) -> None:
         bundle.copy_sources(self.folder)
         environment = os.environ | {"GV_BIN": str(BIN), "PYTHONPATH": ""}
-        command = [self.folder / "tools/bench", "gpu", "measure"]
+        command = [str(self.folder / "tools/bench"), "gpu", "measure"]
         done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         self.assertRegex(done.stderr, "^tools/bench: this Python has no vLLM")
