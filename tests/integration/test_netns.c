@@ -297,8 +297,8 @@ static void unauthenticated_peers_are_disconnected_and_counted(void)
     for (size_t i = 0; i < 3; i++) {
         close(strangers.items[i].fd);
     }
-    CU_ASSERT_EQUAL(gv_hosts_number(&hosts, 2, "/grapevine/v1/status", "", "refused_handshake"),
-                    before + 3);
+    GV_AWAIT_THAT(gv_hosts_number(&hosts, 2, "/grapevine/v1/status", "", "refused_handshake"), ==,
+                  before + 3);
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_EQUAL(gv_hosts_number(&hosts, i, "/grapevine/v1/status", "", "deaths"), 0);
         CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, i, 3));
