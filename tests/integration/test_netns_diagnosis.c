@@ -193,6 +193,9 @@ static void nodes_behind_nat_are_told_to_advertise_the_mapped_port(void)
     const char *const *words =
         ARGS("cannot connect to the addresses", B_AND_C, "--mesh-advertise-host",
              "node-b (advertises 192.168.1.2:39527, but is seen at 10.77.0.2)");
+    /* status asks the nodes and then the overview, so one call may have the verdicts from before
+     * and after the check of UDP has failed. The next call has only the later one. */
+    (void)await("status", words);
     CU_ASSERT_EQUAL(await("status", words), 1);
     CU_ASSERT_FALSE(said("Open the mesh port"));
     CU_ASSERT_EQUAL(gv_process_stop(&cluster.nodes[1].process), 0);
