@@ -252,11 +252,18 @@ static void note_in_flight(struct gv_health_check *check)
     }
 }
 
+/* A health check reads the same page, so an engine that needs longer for that needs it here too. */
+static uint64_t timeout_ms(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    uint64_t check_ms = gv_health_check_timeout_ms(check, worker);
+    return check_ms > TIMEOUT_MS ? check_ms : TIMEOUT_MS;
+}
+
 static void ask(struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_load_poll *poll = &check->load_poll;
-    struct gv_http_call_request request =
-        gv_health_check_get(check, worker, get_question(poll)->path, TIMEOUT_MS, on_answer);
+    struct gv_http_call_request request = gv_health_check_get(
+        check, worker, get_question(poll)->path, timeout_ms(check, worker), on_answer);
     note_in_flight(check);
     /* The next round tries again. */
     (void)gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
@@ -379,7 +386,7 @@ void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *wo
         ask(check, worker);
     } else if (swaps_models && (worker->model_count > 1 || check->info.model_count > 1)) {
         struct gv_http_call_request request = gv_health_check_get(
-            check, worker, poll->engine->residency_path, TIMEOUT_MS, on_residency);
+            check, worker, poll->engine->residency_path, timeout_ms(check, worker), on_residency);
         /* The next round tries again. */
         (void)gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
     }
