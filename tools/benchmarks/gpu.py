@@ -10,7 +10,7 @@ from lib.load.fleets.real_gpu import RealGpu
 from lib.load.reports import manual
 from lib.load.store import Store
 from lib.load.suites import gpu, suite
-from lib.real_gpu.bundle import pack
+from lib.real_gpu.bundle import RESULTS, pack
 from lib.run import BenchmarkError
 
 DRIVER = Driver(__doc__)
@@ -32,7 +32,7 @@ def measure(
     contenders: tuple[str, ...] = tuple(gpu.CONTENDERS),
     runs: int = 3,
     seconds: float = gpu.SECONDS,
-    keep: Path = BUNDLE / "results",
+    keep: Path = BUNDLE / RESULTS,
     again: bool = False,
 ) -> None:
     """Sends the same agents through each router to one vLLM. The script `run` of a bundle starts this part.

@@ -87,6 +87,11 @@ class Runs(unittest.TestCase):
     def test_adding_a_missing_file_is_refused(self) -> None:
         self.assertRaisesRegex(BenchmarkError, "has no points", driver.report, self.folder / "gpu.jsonl")
 
+    def test_a_new_bundle_does_not_replace_the_results_of_the_last(self) -> None:
+        (self.folder / "results").mkdir()
+        self.assertRaisesRegex(BenchmarkError, "Move that folder", bundle.pack, self.folder, True)
+        self.assertTrue((self.folder / "results").exists())
+
     def test_the_sources_of_a_bundle_run_without_the_checkout(self) -> None:
         bundle.copy_sources(self.folder)
         environment = os.environ | {"GV_BIN": str(BIN), "PYTHONPATH": ""}

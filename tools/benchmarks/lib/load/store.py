@@ -11,6 +11,7 @@ from ..run import BenchmarkError
 from ..simulated_gpu.validity import Validity
 from .contenders import Contender
 from .cpu import lateness_problem, limited_by
+from .engine_times import Times
 from .figures import PERCENTILES, Figures
 from .point import Pair, Point, Setting
 from .scale import Scale
@@ -40,7 +41,7 @@ class Record:
     is_searched: bool = False  # a search chose its load
     estimates: Json = field(default_factory=dict)  # of the admin API after the load, by the engine's URL
     low_size_s: float | None = None  # on simulated GPUs; see estimates.py
-    times: dict[str, list[float]] = field(default_factory=dict)  # on a real GPU; see engine_times.py
+    times: Times = field(default_factory=dict)  # on a real GPU
 
     @property
     def figures(self) -> Figures:

@@ -13,6 +13,7 @@ from ..run import BenchmarkError, output_of
 
 HERE = Path(__file__).parent
 PYTHON = "3.12"  # as in the script `run`
+RESULTS = "results"  # likewise
 PROGRAM = Path("build/portable-x86_64/bin/grapevine")
 SOURCES = ("tools/bench", "tools/environment.sh", "tools/launcher", "tools/benchmarks", "tests/engines/packages")
 # A dense text model on a Hopper GPU loads none of these, and they are most of a lean bundle.
@@ -54,6 +55,8 @@ def copy_sources(folder: Path) -> None:
 
 def pack(folder: Path, is_lean: bool) -> Path:
     """Fills `folder` anew, and returns its archive."""
+    if (folder / RESULTS).exists():
+        raise BenchmarkError(f"a new bundle would replace {folder / RESULTS}. Move that folder, or delete it.")
     subprocess.run(["tools/build-portable", "x86_64", PROGRAM.name], check=True, stdout=sys.stderr)
     shutil.rmtree(folder, ignore_errors=True)
     (folder / "bin").mkdir(parents=True)
