@@ -39,11 +39,9 @@ struct gv_http_call_request gv_health_check_get(struct gv_health_check *check,
 
 static void on_answer(void *owner, const struct gv_http_call_response *response);
 
-uint64_t gv_health_check_timeout_ms(const struct gv_health_check *check,
-                                    const struct gv_worker *worker)
+static uint64_t timeout_ms(const struct gv_health_check *check, const struct gv_worker *worker)
 {
-    uint32_t own_ms = worker->health.timeout_ms;
-    return own_ms > 0 ? own_ms : check->probe->shared->config->health_timeout_ms;
+    return gv_worker_health_timeout_ms(worker, check->probe->shared->config->health_timeout_ms);
 }
 
 static void send(struct gv_health_check *check, enum gv_health_check_step step, const char *path)
@@ -52,9 +50,8 @@ static void send(struct gv_health_check *check, enum gv_health_check_step step, 
     enum gv_err err = GV_EINVAL;
     check->step = step;
     if (worker != NULL) {
-        uint64_t limit_ms = step == GV_HEALTH_CHECK_CONFIRM
-                                ? CONFIRM_MS
-                                : gv_health_check_timeout_ms(check, worker);
+        uint64_t limit_ms =
+            step == GV_HEALTH_CHECK_CONFIRM ? CONFIRM_MS : timeout_ms(check, worker);
         struct gv_http_call_request request =
             gv_health_check_get(check, worker, path, limit_ms, on_answer);
         err = gv_http_call_start(&check->probe->calls, check->endpoint, &request, &check->call);

@@ -318,10 +318,6 @@ uint64_t gv_health_check_now_ms(const struct gv_health_check *check);
 /** Time has passed: send a probe when one is due or a loop could not connect to the worker. */
 void gv_health_check_tick(struct gv_health_check *check);
 
-/** The worker's own timeout of a health check, or else the node's. */
-uint64_t gv_health_check_timeout_ms(const struct gv_health_check *check,
-                                    const struct gv_worker *worker);
-
 /** A GET to `worker`, which is the worker of `check` and the owner that `on_done` gets. */
 struct gv_http_call_request gv_health_check_get(struct gv_health_check *check,
                                                 const struct gv_worker *worker, const char *path,

@@ -24,7 +24,6 @@
 #include "grapevine/routing/estimation/batch_limit.h"
 #include <string.h>
 
-#define TIMEOUT_MS     5000u
 #define SPREAD_DIVISOR 8u /* polls are spread over this fraction of the interval */
 
 GV_METRIC(
@@ -252,11 +251,9 @@ static void note_in_flight(struct gv_health_check *check)
     }
 }
 
-/* A health check reads the same page, so an engine that needs longer for that needs it here too. */
 static uint64_t timeout_ms(const struct gv_health_check *check, const struct gv_worker *worker)
 {
-    uint64_t check_ms = gv_health_check_timeout_ms(check, worker);
-    return check_ms > TIMEOUT_MS ? check_ms : TIMEOUT_MS;
+    return gv_worker_metrics_timeout_ms(worker, check->probe->shared->config->health_timeout_ms);
 }
 
 static void ask(struct gv_health_check *check, const struct gv_worker *worker)

@@ -98,14 +98,21 @@ static void rank_is_named_as_new_and_old_sglang_read_it(void)
     gv_world_end(&world);
 }
 
-static void a_poll_may_take_as_long_as_a_health_check(void)
+static void load_and_metrics_may_take_as_long_as_a_health_check(void)
 {
     struct gv_fake *engine = add_engine(MODELS("a", "sglang"));
     gv_engine_serve(engine, LOADS, GV_ENGINE_HELD, "");
     struct gv_world_node *node = ROUTER(SELDOM, "--health-check-timeout-secs", "3600");
     GV_AWAIT_THAT(gv_engine_count(engine, LOADS), ==, 1);
+    GV_AWAIT(all_are_ready(node));
+    gv_engine_serve(engine, "GET /metrics", GV_ENGINE_HELD, "");
+    int scrape = gv_talk_connect(node->metrics_port);
+    CU_ASSERT_TRUE(
+        gv_talk_send_text(scrape, "GET /engine_metrics HTTP/1.1\r\nHost: localhost\r\n\r\n"));
     gv_test_outlast_ms(6000);
     CU_ASSERT_FALSE(gv_talk_says(node->metrics_port, "/metrics", "gv_engine_polls_total{"));
+    gv_engine_serve(engine, "GET /metrics", 200, "sglang:late 3\n");
+    CU_ASSERT_EQUAL(gv_test_count(gv_talk_finish(scrape).body, "sglang_late{"), 1);
     gv_engine_serve(engine, LOADS, 200, "{\"loads\":[{\"num_running_reqs\":7}]}");
     GV_AWAIT(shows(node, engine, "\"running\":7"));
     gv_world_end(&world);
@@ -289,7 +296,7 @@ static void capacity_of_dynamo_is_known_after_the_first_check(void)
 
 GV_SUITE("integration/engine_ways", GV_CASE(metrics_are_read_up_to_the_limits_and_more_is_reported),
          GV_CASE(metrics_are_read_however_many_lists_of_adapters_they_have),
-         GV_CASE(a_poll_may_take_as_long_as_a_health_check),
+         GV_CASE(load_and_metrics_may_take_as_long_as_a_health_check),
          GV_CASE(rank_is_named_as_new_and_old_sglang_read_it),
          GV_CASE(late_server_info_delays_neither_readiness_nor_loads_and_is_applied),
          GV_CASE(flush_keeps_its_query_and_the_reason_of_the_engine),

@@ -8,8 +8,6 @@
 
 #include <string.h>
 
-#define TIMEOUT_MS 5000u
-
 /* TensorRT-LLM hands out each statistic once, to whoever asks first. */
 static bool is_asked(const struct gv_worker *worker)
 {
@@ -67,11 +65,10 @@ struct gv_fan_out *gv_engine_metrics_api_get(const struct gv_admin_parts *parts,
                                              const struct gv_admin_request *request,
                                              struct gv_response *response)
 {
-    static const struct gv_fan_out_plan plan = {.method = "GET",
-                                                .path = "/metrics",
-                                                .timeout_ms = TIMEOUT_MS,
-                                                .keep = gv_metrics_page_keep_current,
-                                                .finish = finish};
+    struct gv_fan_out_plan plan = {.method = "GET",
+                                   .path = "/metrics",
+                                   .keep = gv_metrics_page_keep_current,
+                                   .finish = finish};
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     const struct gv_worker **workers =
         gv_mem_new(GV_MEM_GENERAL, (view->count + 1) * sizeof *workers);
@@ -86,6 +83,9 @@ struct gv_fan_out *gv_engine_metrics_api_get(const struct gv_admin_parts *parts,
         const struct gv_worker *worker = &view->workers[i];
         bool is_sibling = count > 0 && workers[count - 1]->engine == worker->engine;
         if (is_asked(worker) && !is_sibling) {
+            uint64_t timeout_ms =
+                gv_worker_metrics_timeout_ms(worker, parts->shared->config->health_timeout_ms);
+            plan.timeout_ms = timeout_ms > plan.timeout_ms ? timeout_ms : plan.timeout_ms;
             workers[count++] = worker;
         }
     }

@@ -10,10 +10,11 @@
  * all. */
 #define LISTERS_SHOWN_MAX 32
 
-static struct gv_report_health_checks describe_health(const struct gv_worker_health *own,
+static struct gv_report_health_checks describe_health(const struct gv_worker *worker,
                                                       const struct gv_config *config)
 {
-    uint64_t timeout_ms = own->timeout_ms > 0 ? own->timeout_ms : config->health_timeout_ms;
+    const struct gv_worker_health *own = &worker->health;
+    uint64_t timeout_ms = gv_worker_health_timeout_ms(worker, config->health_timeout_ms);
     uint64_t interval_ms = own->interval_ms > 0 ? own->interval_ms : config->health_interval_ms;
     return (struct gv_report_health_checks){
         .timeout_secs = timeout_ms / 1000,
@@ -101,7 +102,7 @@ struct gv_report_worker_info gv_worker_info_describe(struct gv_report_memory *me
         .load = load.own_count + load.remote_count,
         .reason = worker->reason,
         .context_tokens = worker->context_tokens,
-        .health = describe_health(&worker->health, parts->shared->config),
+        .health = describe_health(worker, parts->shared->config),
         .added_by_operator = worker->by_operator,
         .job_status = gv_jobs_status(memory, parts, worker)};
     add_lists(memory, parts->mesh, worker, &info);

@@ -160,6 +160,22 @@ static inline const char *gv_worker_key(const struct gv_worker *worker)
                                                                   : worker->api_key;
 }
 
+/** The worker's own timeout of a health check, or else the node's. */
+static inline uint64_t gv_worker_health_timeout_ms(const struct gv_worker *worker, uint64_t node_ms)
+{
+    return worker->health.timeout_ms > 0 ? worker->health.timeout_ms : node_ms;
+}
+
+/** The timeout of a request for the worker's load or metrics. A health check reads the same pages,
+ * so an engine that needs longer for that needs it here too. */
+static inline uint64_t gv_worker_metrics_timeout_ms(const struct gv_worker *worker,
+                                                    uint64_t node_health_ms)
+{
+    constexpr uint64_t least_ms = 5000;
+    uint64_t health_ms = gv_worker_health_timeout_ms(worker, node_health_ms);
+    return health_ms > least_ms ? health_ms : least_ms;
+}
+
 /** The first model that the worker lists; the others are usually its LoRA adapters. It is
  * GV_MODEL_UNKNOWN if there is none, or if `worker` is NULL. Borrowed. */
 static inline const char *gv_worker_first_model(const struct gv_worker *worker)
