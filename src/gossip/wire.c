@@ -16,6 +16,7 @@ void gv_wire_deinit(struct gv_gossip *gossip)
 
 void gv_wire_begin(struct gv_gossip *gossip, struct gv_now now)
 {
+    gv_clock_vote_notice_pause(gossip, now.now_ms);
     gossip->now = now;
     gv_outbox_begin(&gossip->wire.outbox);
 }

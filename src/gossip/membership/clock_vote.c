@@ -21,11 +21,21 @@ Mesh__Clock *gv_clock_vote_tell(struct gv_gossip *gossip)
     return &vote->message;
 }
 
+void gv_clock_vote_notice_pause(struct gv_gossip *gossip, uint64_t now_ms)
+{
+    if (gossip->now.now_ms != 0 && now_ms >= gossip->now.now_ms + CLOSE_MS) {
+        gossip->clock_vote.trusted_from_ms = now_ms + gossip->options.digest_interval_ms;
+    }
+}
+
 bool gv_clock_vote_hear(const struct gv_gossip *gossip, struct gv_peer_session *session,
                         uint64_t wall_ms, const Mesh__Clock *clock)
 {
     int64_t now_ms = (int64_t)gossip->now.now_ms;
     int64_t correction_ms = clock != NULL ? clock->correction_ms : 0;
+    if (gossip->now.now_ms <= gossip->clock_vote.trusted_from_ms) {
+        return false;
+    }
     if (wall_ms == 0 || wall_ms > TIME_MAX_MS || correction_ms > TIME_MAX_MS ||
         correction_ms < -TIME_MAX_MS || (clock != NULL && clock->steady_ms > TIME_MAX_MS)) {
         return false;
@@ -83,11 +93,6 @@ int64_t gv_gossip_vote_on_time(struct gv_gossip *gossip, struct gv_now system, u
 {
     struct gv_clock_reading *own = &gossip->clock_vote.own;
     int64_t base_ms = (int64_t)(system.wall_ms - system.now_ms);
-    /* After a pause of this process, the messages that have waited for it tell times of the past.
-     */
-    if (own->read_at_ms != 0 && system.now_ms >= own->read_at_ms + CLOSE_MS) {
-        gossip->clock_vote.trusted_from_ms = system.now_ms + gossip->options.digest_interval_ms;
-    }
     if (own->read_at_ms == 0 || llabs(base_ms - own->base_ms) >= CLOSE_MS) {
         own->steady_since_ms = (int64_t)system.now_ms;
         own->correction_ms = 0;

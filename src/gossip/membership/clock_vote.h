@@ -24,8 +24,13 @@ struct gv_clock_vote {
 /** This node's clock for a message, borrowed until the next call. NULL: it has never voted. */
 Mesh__Clock *gv_clock_vote_tell(struct gv_gossip *gossip);
 
-/** The peer uses the time `wall_ms`; `clock` may be NULL. false: the numbers are no times. */
+/** The peer uses the time `wall_ms`; `clock` may be NULL. false: the numbers are no times, or may
+ * have waited through a pause. */
 bool gv_clock_vote_hear(const struct gv_gossip *gossip, struct gv_peer_session *session,
                         uint64_t wall_ms, const Mesh__Clock *clock);
+
+/** Call it at each event, before the engine's time moves on to `now_ms`. After a pause of this
+ * process, the messages that have waited for it tell times of the past, so they are not heard. */
+void gv_clock_vote_notice_pause(struct gv_gossip *gossip, uint64_t now_ms);
 
 #endif

@@ -150,12 +150,34 @@ static void a_node_without_peers_keeps_its_correction_until_its_clock_is_set(voi
     end();
 }
 
+/* The process does not run, so not even its timers fire. */
+static void stand_still(uint64_t ms)
+{
+    now.now_ms += ms;
+    now.wall_ms += ms;
+}
+
+static void digests_that_have_waited_through_a_pause_make_no_clock_look_slow(void)
+{
+    for (int64_t pause_ms = 15000; pause_ms <= HOUR_MS; pause_ms *= 2) {
+        begin_with("a");
+        tell_clock(1, 10, 0, 0);
+        stand_still((uint64_t)pause_ms);
+        for (int64_t sent_ms = 0; sent_ms < 5000; sent_ms += 1000) {
+            tell_clock(1, sent_ms - pause_ms, 0, 0);
+        }
+        CU_ASSERT_EQUAL(member_named("a")->clock_offset_ms, 10);
+        end();
+    }
+}
+
 static void after_a_pause_of_15_s_the_digests_of_the_next_second_have_no_vote(void)
 {
     begin_with("ab");
     (void)vote();
-    chat(15);
-    (void)vote();
+    stand_still(15000);
+    send_nothing(1);
+    send_nothing(2);
     pass(1000);
     CU_ASSERT_EQUAL(follow(-HOUR_MS), 0);
     pass(1);
@@ -280,6 +302,7 @@ GV_SUITE("gossip/clock_rules", GV_CASE(clocks_agree_within_half_a_minute_after_t
          GV_CASE(a_majority_is_more_than_half_of_the_clocks_within_15_s),
          GV_CASE(without_a_majority_the_time_of_the_steadiest_node_counts),
          GV_CASE(a_node_without_peers_keeps_its_correction_until_its_clock_is_set),
+         GV_CASE(digests_that_have_waited_through_a_pause_make_no_clock_look_slow),
          GV_CASE(after_a_pause_of_15_s_the_digests_of_the_next_second_have_no_vote),
          GV_CASE(refused_operations_mark_their_log_in_vectors_and_digests),
          GV_CASE(a_peer_with_marks_of_its_own_clears_only_those_of_its_own_log),
