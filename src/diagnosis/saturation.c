@@ -2,6 +2,7 @@
 #include "grapevine/diagnosis/saturation.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 
 #define SLOW_FLEET_MAX 4 /* workers; among so few, one slow one is a large loss */
@@ -27,13 +28,18 @@ static double kv_usage_of(const struct gv_pressure *pressure)
     return pressure->kv_count > 0 ? pressure->kv_sum / pressure->kv_count : 0;
 }
 
+/* The share of one engine's memory that a running request takes on average. */
+static double kv_share_of_request(const struct gv_pressure *pressure)
+{
+    return pressure->running > 0
+               ? kv_usage_of(pressure) * pressure->worker_count / (double)pressure->running
+               : 0;
+}
+
 /* Where requests are large, the memory is full long before 100 %: one more would not fit. */
 static bool is_kv_full(const struct gv_pressure *pressure)
 {
-    double usage = kv_usage_of(pressure);
-    double each =
-        pressure->running > 0 ? usage * pressure->worker_count / (double)pressure->running : 0;
-    return usage + each >= GV_SATURATION_KV_FULL;
+    return kv_usage_of(pressure) + kv_share_of_request(pressure) >= GV_SATURATION_KV_FULL;
 }
 
 static bool has_queue(const struct gv_pressure *pressure, bool is_saturated)
@@ -93,16 +99,26 @@ static bool is_worth_naming(const struct gv_saturation *state, enum gv_saturatio
     return true;
 }
 
+/* Memory lacks for running requests, or for sessions between their turns. Both show in turn under
+ * one load, so the one that is named stays until it has become rare. */
+static bool renews_evidence(const struct gv_saturation *state, const struct gv_pressure *pressure)
+{
+    bool was_full = is_kv_full(&state->evidence);
+    return state->cause != GV_SATURATION_KV_MEMORY || is_kv_full(pressure) == was_full ||
+           (was_full ? state->full_share : 1 - state->full_share) < KEPT_SHARE;
+}
+
 /* Only a cause that this step shows is taken up, so there is evidence for it. */
 static void name_cause(struct gv_saturation *state, const struct gv_pressure *pressure,
                        enum gv_saturation_cause shown)
 {
+    enum gv_saturation_cause before = state->cause;
     if (state->cause == GV_SATURATION_NONE ||
         (state->shares[state->cause] < KEPT_SHARE && is_worth_naming(state, shown)) ||
         (shown > state->cause && state->shares[shown] >= NAMED_SHARE)) {
         state->cause = shown;
     }
-    if (state->cause == shown) {
+    if (state->cause == shown && (shown != before || renews_evidence(state, pressure))) {
         state->evidence = *pressure;
     }
 }
@@ -129,6 +145,10 @@ void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *p
     for (size_t i = GV_SATURATION_QUEUE; i < GV_SATURATION_CAUSE_COUNT; i++) {
         state->shares[i] += STEP_WEIGHT * ((i == shown) - state->shares[i]);
     }
+    if (shown == GV_SATURATION_KV_MEMORY) {
+        double weight = state->cause == shown ? STEP_WEIGHT : 1;
+        state->full_share += weight * (is_kv_full(pressure) - state->full_share);
+    }
     if (is_due) {
         state->since_ms = state->changing_since_ms;
         state->is_changing = false;
@@ -140,7 +160,7 @@ void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *p
 
 static const char *summary_of(const struct gv_saturation *state)
 {
-    static const char *const summaries[] = {"", "requests queue up", "KV cache is full",
+    static const char *const summaries[] = {"", "requests queue up", "no room in the KV cache",
                                             "prompts miss the cache", "a worker is slow"};
     return state->cause == GV_SATURATION_KV_MEMORY && !is_kv_full(&state->evidence)
                ? "more sessions than the caches hold"
@@ -161,7 +181,9 @@ static void describe_cause(const struct gv_saturation *state, char *text, size_t
     } else if (state->cause == GV_SATURATION_QUEUE) {
         (void)snprintf(text, size, "Requests queue");
     } else if (is_kv_full(seen)) {
-        (void)snprintf(text, size, "KV cache is %.0f%% full", 100 * kv_usage_of(seen));
+        (void)snprintf(text, size,
+                       "KV cache is %.0f%% full, and one more request would take %.0f%%",
+                       100 * kv_usage_of(seen), fmax(100 * kv_share_of_request(seen), 1));
     } else {
         (void)snprintf(text, size,
                        "Sessions keep their prompts cached between turns, which \"KV cache usage\" "

@@ -53,14 +53,17 @@ static const char *find_waster(const struct gv_report_overview *overview, const 
     return NULL;
 }
 
-/* The tenant with most of the waiting requests, as "tenant NAME", if there are others; else NULL.
+/* The tenant with most of the waiting requests, as "tenant NAME", if it also uses more tokens than
+ * any other; else NULL. One that waits much and uses little is starved, and a limit would not help.
  */
 static const char *find_crowding_tenant(const struct gv_report_overview *overview,
                                         const struct gv_report_wait_counts *waiting)
 {
+    const struct gv_report_tenant_list *heaviest_first = &overview->tenants;
     GV_EACH (sender, waiting->senders) {
         if (2 * sender->count > waiting->count && strncmp(sender->name, "tenant ", 7) == 0 &&
-            overview->tenants.count > 1) {
+            heaviest_first->count > 1 &&
+            gv_text_is(heaviest_first->items[0].name, sender->name + 7)) {
             return sender->name;
         }
     }

@@ -21,6 +21,9 @@ struct gv_prefill_evidence {
     double evicted_age_s;
 };
 
+/** A cause in a few words, such as "lost while queued"; `cause` itself if it has none. */
+const char *gv_prefill_label(const char *cause);
+
 /** Set the finding and the advice of `sums` for its cause. */
 void gv_prefill_explain(struct gv_report_memory *memory, struct gv_report_prefill_sums *sums,
                         const struct gv_prefill_evidence *evidence);

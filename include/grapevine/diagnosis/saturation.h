@@ -60,7 +60,9 @@ struct gv_saturation {
     uint64_t since_ms;
     struct gv_pressure evidence;              /* the last one that showed `cause` */
     double shares[GV_SATURATION_CAUSE_COUNT]; /* of the recent steps that showed each cause */
-    bool is_changing;                         /* it is about to begin, or to end */
+    double full_share; /* of the recent steps with KV_MEMORY, those in which running requests fill
+                          it */
+    bool is_changing;  /* it is about to begin, or to end */
     uint64_t changing_since_ms;
 };
 

@@ -149,12 +149,29 @@ static void every_cause_but_new_has_a_finding_and_advice(void)
         struct gv_report_prefill_sums sums = {.cause = gv_prefill_cause_name(cause)};
         gv_prefill_explain(memory(), &sums, &(struct gv_prefill_evidence){});
         CU_ASSERT_EQUAL(sums.finding[0] != '\0' && sums.advice[0] != '\0', cause != GV_PREFILL_NEW);
+        CU_ASSERT_PTR_NULL(strchr(gv_prefill_label(sums.cause), '_'));
         CU_ASSERT_EQUAL(strstr(sums.finding, "with each request") != nullptr,
                         gv_prefill_cause_is_change(cause));
     }
 }
 
-GV_SUITE("admin/prefill", GV_CASE(every_cause_but_new_has_a_finding_and_advice),
+static void a_history_that_is_compacted_now_and_then_needs_no_fix(void)
+{
+    for (int requests = 2; requests <= 2000; requests *= 3) {
+        for (int changes = 1; changes <= requests; changes++) {
+            struct gv_report_prefill_sums sums = {.cause = "changed_message"};
+            gv_prefill_explain(
+                memory(), &sums,
+                &(struct gv_prefill_evidence){.request_count = requests, .change_count = changes});
+            GV_ASSERT_CONTAINS(sums.advice, changes == 1 || 10 * changes <= requests
+                                                ? "needs no fix"
+                                                : "seldom and by much");
+        }
+    }
+}
+
+GV_SUITE("admin/prefill", GV_CASE(a_history_that_is_compacted_now_and_then_needs_no_fix),
+         GV_CASE(every_cause_but_new_has_a_finding_and_advice),
          GV_CASE(each_window_has_the_requests_of_its_length),
          GV_CASE(only_repeated_changes_that_matter_are_wasteful),
          GV_CASE(senders_and_series_are_bounded_and_names_stay_text),

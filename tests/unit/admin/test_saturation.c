@@ -174,7 +174,55 @@ static void a_cache_in_host_memory_comes_with_its_size_and_flags(void)
                            "vLLM: --kv-offloading-size, in GiB), or add 3 engines to the 2.");
 }
 
-GV_SUITE("admin/saturation", GV_CASE(each_cause_is_named_only_while_requests_wait),
+static bool is_named_full(const struct run *run)
+{
+    return strcmp(gv_saturation_describe(memory(), &run->state, "regular::m",
+                                         (struct gv_engine_counts){}, run->now_ms)
+                      ->summary,
+                  "no room in the KV cache") == 0;
+}
+
+/* Two large requests fill the memory, and one does not. Sessions are held for memory all the time.
+ */
+static void the_words_for_a_lack_of_memory_stay_while_requests_come_and_go(void)
+{
+    for (uint64_t seed = 0; seed < 200; seed++) {
+        struct gv_prng prng;
+        gv_prng_init(&prng, seed);
+        struct run run = {};
+        const char *last = nullptr;
+        unsigned change_count = 0;
+        uint64_t stay = 0;
+        struct gv_pressure pressure = queue_of(100);
+        pressure.worker_count = pressure.kv_count = 1;
+        pressure.is_held_for_memory = true;
+        for (int step = 0; step < 300; step++) {
+            if (stay-- == 0) {
+                stay = gv_prng_below(&prng, 4);
+                pressure.running = pressure.running == 1 ? 2 : 1;
+                pressure.kv_sum = 0.35 * (double)pressure.running;
+            }
+            (void)hold(&run, pressure, 0);
+            const struct gv_report_saturation *shown = gv_saturation_describe(
+                memory(), &run.state, "regular::m", (struct gv_engine_counts){}, run.now_ms);
+            if (shown != nullptr) {
+                change_count += last != nullptr && strcmp(last, shown->summary) != 0;
+                last = shown->summary;
+                GV_ASSERT_LACKS(last, "full");
+            }
+        }
+        CU_ASSERT_PTR_NOT_NULL(last);
+        CU_ASSERT_EQUAL(change_count, 0);
+        pressure.running = is_named_full(&run) ? 1 : 2;
+        pressure.kv_sum = 0.35 * (double)pressure.running;
+        (void)hold(&run, pressure, 30000);
+        CU_ASSERT_EQUAL(is_named_full(&run), pressure.running == 2);
+    }
+}
+
+GV_SUITE("admin/saturation",
+         GV_CASE(the_words_for_a_lack_of_memory_stay_while_requests_come_and_go),
+         GV_CASE(each_cause_is_named_only_while_requests_wait),
          GV_CASE(a_queue_for_cached_prefixes_blames_no_worker),
          GV_CASE(bursts_and_lulls_change_nothing),
          GV_CASE(a_queue_that_is_served_quickly_is_no_saturation),
