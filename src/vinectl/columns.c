@@ -31,6 +31,11 @@ struct figure_text figure_text(struct gv_maybe_number figure, enum gv_report_uni
     return out;
 }
 
+struct gv_maybe_number share_of(uint64_t part, uint64_t whole)
+{
+    return whole > 0 ? gv_known_number((double)part / (double)whole) : (struct gv_maybe_number){};
+}
+
 const char *address_of(const char *url)
 {
     return strncmp(url, "http://", 7) == 0 ? url + 7 : url;

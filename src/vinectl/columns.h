@@ -18,6 +18,9 @@ struct figure_text {
 struct figure_text figure_text(struct gv_maybe_number figure, enum gv_report_unit unit,
                                bool is_estimate);
 
+/** Unknown if `whole` is 0. */
+struct gv_maybe_number share_of(uint64_t part, uint64_t whole);
+
 /** `url` without "http://". */
 const char *address_of(const char *url);
 

@@ -7,7 +7,11 @@
 
 static const struct command commands[] = {
     {"status", "", "health summary of the cluster's nodes, workers and models",
-     "Queries every node. Nodes with the same DIGEST hold the same routing state. A line 'differs' "
+     "Queries every node. The verdict and the findings come first, and the last line repeats the "
+     "verdict. "
+     "-o wide adds the size of each node's tries and a DIGEST, which is the same on nodes that "
+     "hold the same "
+     "routing state. A line 'differs' "
      "names an option or a set of keys that is not the same on all nodes; 'vinectl diff' has the "
      "details. A line 'alarms' names alarms of the mesh, which 'vinectl gossip' explains. Workers "
      "or nodes that are not ready for the same reason share one line.\n"
@@ -51,8 +55,9 @@ static const struct command commands[] = {
      "  QUEUE  requests queued in an engine; for a model, also those queued in nodes\n"
      "  WAIT  requests queued in a node by admission control\n"
      "  TOKENS  tokens that a tenant with queued requests was served in about the last minute\n"
-     "  WSET  a worker's working set (prompts that are likely to return), as a share of its cache\n"
-     "  BLOCKS-HELD  how many blocks of the prompt the chosen worker had cached\n"
+     "  WORKING-SET  the prompts that are likely to return to a worker, as a share of its cache\n"
+     "  FAULT  what is frozen or lost at a worker, if any is\n"
+     "  CACHED  the share of the prompt that the chosen worker had cached\n"
      "  COUNT  the number of similar events, or of equal decisions, in one row\n",
      false, top_command},
     {"events", "", "recent events: failed workers, nodes and links, saturated models",
@@ -135,7 +140,12 @@ static const struct command commands[] = {
      "  --tenant NAME  as if it were sent with a key of this tenant\n"
      "No engine gets the request. The output also says whether it would be queued, and which model "
      "an alias, split or fallback resolves to. It lists the 20 best candidates, or all with "
-     "--limit 0.\n",
+     "--limit 0. -o wide adds the scores that decide, and the choice of each node.\n"
+     "  CACHED  the share of the prompt that the worker has cached\n"
+     "  LOAD  its requests in flight\n"
+     "  PREFILL  the time in which it would compute the rest, if it were idle\n"
+     "  CHOSEN  the rule that has chosen it\n"
+     "  DIFFERS  * marks a node that sees the worker differently from the first\n",
      true, explain_command},
     {"diff", "[--deep]", "what differs between the nodes: state, options, keys",
      "  --deep  also compare the prefix trees, not only the operations that were applied to them\n"
@@ -168,9 +178,10 @@ static const struct command commands[] = {
      "what the cluster key protects.\n",
      true, keys_command},
     {"cache", "[1m|10m|1h]", "diagnose cache misses, by cause and by client",
-     "Sums the last 10 minutes, or the time given, over all nodes. The sender whose prompts were "
-     "recomputed the most comes first. Advice follows, and the hits that more KV memory would "
-     "bring. -o wide lists more than 20 senders.\n"
+     "Sums the last 10 minutes, or the time given, over all nodes. It begins with advice, and with "
+     "the hits that more KV memory would bring. "
+     "The sender whose prompts were recomputed the most comes first. -o wide lists more than 20 "
+     "senders.\n"
      "  SENDER  the tenant, or else the key or kind of client with its address\n"
      "  CACHED  cache hit rate: the share of prompt tokens that engines had cached; ~ marks one "
      "that includes predictions\n"
@@ -182,7 +193,8 @@ static const struct command commands[] = {
      "  ELSEWHERE  they were lost to load balancing, a failure, a drain, or admission control\n"
      "  UNEXPLAINED  the engine should have had them\n"
      "  PARTIAL  the engine has had them, but caches only whole blocks\n"
-     "  CAUSE  the main cause other than NEW, if it has a tenth of the computed tokens\n",
+     "  WHY  the main cause other than NEW, if it has a tenth of the computed tokens\n"
+     "  CAUSE  with -o wide and for --filter: the name of that cause in logs and metrics\n",
      true, cache_command},
     {"sessions", "[ID]", "list sessions; show the turns of one, and why each was slow",
      "Lists the sessions that had a turn in the last 10 minutes, those that were queued longest "

@@ -113,19 +113,20 @@ void table_age(struct table *table, uint64_t seconds)
     table_figure(table, text, (double)seconds);
 }
 
-void table_drop_if_empty(struct table *table, const char *title)
+/* `table->columns` if there is none with this title. */
+static size_t find_column(const struct table *table, const char *title)
 {
     size_t column = 0;
     while (column < table->columns && strcmp(table->titles[column], title) != 0) {
         column += 1;
     }
+    return column;
+}
+
+static void drop_column(struct table *table, size_t column)
+{
     if (column == table->columns) {
         return;
-    }
-    for (size_t i = column; i < table->cell_count; i += table->columns) {
-        if (strcmp(table->cells[i], "-") != 0) {
-            return;
-        }
     }
     size_t kept = 0;
     for (size_t i = 0; i < table->cell_count; i++) {
@@ -143,6 +144,24 @@ void table_drop_if_empty(struct table *table, const char *title)
         table->titles[i] = table->titles[i + 1];
         table->is_number[i] = table->is_number[i + 1];
         table->is_sentence[i] = table->is_sentence[i + 1];
+    }
+}
+
+void table_drop_if_empty(struct table *table, const char *title)
+{
+    size_t column = find_column(table, title);
+    for (size_t i = column; column < table->columns && i < table->cell_count; i += table->columns) {
+        if (strcmp(table->cells[i], "-") != 0) {
+            return;
+        }
+    }
+    drop_column(table, column);
+}
+
+void table_drop_unless(struct table *table, bool is_wide, const char *const *titles)
+{
+    for (; !is_wide && *titles != nullptr; titles++) {
+        drop_column(table, find_column(table, *titles));
     }
 }
 

@@ -60,6 +60,10 @@ void table_keep_rows(struct table *table, const size_t *rows, size_t count);
 /** Remove the column with this title if all its cells are empty. */
 void table_drop_if_empty(struct table *table, const char *title);
 
+/** Remove the columns of internals unless `is_wide`. `titles` ends with NULL. Call it after the
+ * selection, so that --filter and --sort can name them all the same. */
+void table_drop_unless(struct table *table, bool is_wide, const char *const *titles);
+
 /** Print to stdout. */
 void table_print(const struct table *table, bool headers);
 

@@ -52,7 +52,7 @@ it('names what is wrong with a selection', async () => {
 it('explains by the best candidates, the chosen one among them', async () => {
   const request = `${folder}/long-list.json`;
   replaceFile(request, JSON.stringify({ model: 'large', messages: [{ role: 'user', content: 'hello' }] }));
-  const rowsOf = ({ out }) => out.split('\n\n')[0].split('\n').filter((line) => line.startsWith('node-10'));
+  const rowsOf = ({ out }) => out.split('\n\n')[1].split('\n').filter((line) => line.startsWith('node-10'));
   const best = await run('explain', '--one-node', request);
   expectRun(best, 0, /\(20 of 30 rows/);
   const chosen = /choose (\S+)/.exec(best.out)[1];

@@ -118,7 +118,8 @@ test('vinectl and the access line name the sender, the place and the remedy, and
   await prefillAfter(nodes[0], 3 * TURNS);
   const { code, out } = await vinectlAt(nodes[0], 'cache', '1h');
   assert.equal(code, 0);
-  assert.match(out, /\nclock +- +node +mock-model +7 .* changed_system\nOpenAI\/Python at 127\.0\.0\.1 .* changed_tools\ngood .* -\n/);
+  assert.match(out, /\nclock +- +node +mock-model +7 .* system prompt changed\nOpenAI\/Python at 127\.0\.0\.1 .* tools changed\ngood .* -\n/);
+  assert.match((await vinectlAt(nodes[0], 'cache', '--filter', 'cause=changed_tools')).out, /^OpenAI[^]*\n1 of 3 senders/);
   assert.match(out, /^clock: \d+% cached; the system prompt changes with each request, within .*\n {2}This wastes \d+% .*\n {2}Advice: move/m);
   assert.match(out, /^mock-model: (\d+%) cached; with 1\.5, 2 and 4 times the KV memory it would be \1, \1 and \1$/m);
   assert.doesNotMatch(out, /^good:|It is 10/m);

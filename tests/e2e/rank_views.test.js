@@ -81,6 +81,7 @@ const shapeOf = async ({ engine, node, headers }) => {
   for (const list of [views.smg, views.workers.workers, tree.workers]) assert.deepEqual(list.map(({ url, worker }) => url ?? worker), [engine.url]);
   const [worker] = views.workers.workers;
   delete worker.data_parallel;
+  delete overview.groups[0].workers[0].ranks;
   const anonymous = (texts) => distinct(texts.map((text) => text.replace(engine.url, 'URL')));
   return {
     paths: anonymous(pathsOf({ ...views, overview: overview.groups })),
@@ -252,9 +253,9 @@ describe('the rank of a request', { concurrency: 4 }, () => {
       assert.deepEqual(await explain(more, '--tenant', 'team', ...words), await explain());
     }
     const run = await vinectlAt(nodes[0], 'explain', fileOf());
-    expectRun(run, 0, /CANDIDATE +RANK +DEPTH/, /WORKER +RANK +DEPTH/, new RegExp(`choose ${engine.url}\n`));
-    const rows = run.out.split('\n').filter((line) => / \d+\/\d+ /.test(line)).map((line) => line.split(/ +/));
-    assert.deepEqual(rows.map((cells) => [cells[0], cells[3], cells[7] !== '-', cells[8]]), RANKS.map((rank) => ['a', `${rank}`, rank === 2, '-']));
+    expectRun(run, 0, /^\nIt would go to rank 2 of /, /CANDIDATE +RANK +CACHED/, new RegExp(`choose ${engine.url}\n`));
+    const rows = run.out.split('\n').filter((line) => /^\S+ +http:/.test(line)).map((line) => line.split(/ +/));
+    assert.deepEqual(rows.map((cells) => [cells[0], cells[2], cells[6] !== '-', cells[7]]), RANKS.map((rank) => ['a', `${rank}`, rank === 2, '-']));
   });
 
   test('is named when a session moves within its worker', async (t) => {
@@ -264,7 +265,7 @@ describe('the rank of a request', { concurrency: 4 }, () => {
     const { turns } = await read(node, `sessions/${id}`);
     assert.deepEqual(turns.map((one) => [one.turn, one.moved_from, one.moved_from_dp_rank, one.moved_to_dp_rank]).sort(),
       [[1, undefined, undefined, undefined], [2, undefined, undefined, undefined], [3, undefined, 1, 3]]);
-    expectRun(await vinectlAt(node, 'sessions', id), 0, /moved from rank 1 to rank 3, recomputed \d+ tokens \(elsewhere_load\)/);
+    expectRun(await vinectlAt(node, 'sessions', id), 0, /moved from rank 1 to rank 3, recomputed \d+ tokens \(cached elsewhere\)/);
   });
 
   test('is not said to be gone when the nodes leave the choice to the engine', async (t) => {

@@ -149,10 +149,10 @@ test('a turn names a changed prompt, a retry, a move and a fallback', async (t) 
   };
   for (const turn of [0, 1]) assert.match((await play(turn)).why, /^prefill of \d+ new tokens$/);
   const changed = await play(2);
-  assert.match(changed.why, /recomputed \d+ tokens \(changed_system\)/);
+  assert.match(changed.why, /recomputed \d+ tokens \(system prompt changed\)/);
   await fail({ url: changed.worker }, 1);
   const retried = await play(3);
-  assert.match(retried.why, /^retried 1 time \(status\), moved from 127.*, recomputed \d+ tokens \(elsewhere_failure\)/);
+  assert.match(retried.why, /^retried 1 time \(status\), moved from 127.*, recomputed \d+ tokens \(worker failed\)/);
   assert.equal(retried.moved_from, changed.worker);
   for (const url of engine.urls) expectRun(await vinectlAt(node, 'workers', 'drain', url), 0);
   assert.match((await play(4)).why, /^moved from .*, fell back to cloud \(no_worker\), at a provider$/);

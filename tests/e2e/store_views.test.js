@@ -59,7 +59,7 @@ for (const [name, flags] of Object.entries({ reported: [], predicted: HIDING.vll
     await sendTo(0, turns(0));
     assert.doesNotMatch((await vinectlAt(nodes[0], 'cache')).out, /LOADED/);
     const file = makeFile(JSON.stringify(turns(1)[0].body));
-    assert.match((await vinectlAt(nodes[1], 'explain', file)).out, /DEPTH +LOADED +COMPUTED/);
+    assert.match((await vinectlAt(nodes[1], 'explain', file)).out, /CACHED +LOADED +COMPUTED/);
     const { legs } = await (await fetch(`${nodes[1].metrics}/grapevine/v1/explain`, { method: 'POST', body: JSON.stringify(turns(1)[0].body) })).json();
     const [holder, other] = engine.urls.map((url) => legs[0].candidates.find(({ worker }) => worker === url));
     assert.equal(holder.loaded_tokens, 0);

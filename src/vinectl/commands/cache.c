@@ -1,6 +1,7 @@
 /*
  * cache.c - vinectl cache: where the prefill goes, who causes it, and what more memory would bring.
  */
+#include "grapevine/diagnosis/prefill.h"
 #include "vinectl/ask.h"
 #include "vinectl/overview.h"
 #include "vinectl/request.h"
@@ -72,7 +73,7 @@ static void add_sums(struct table *table, const struct gv_report_prefill_sums *s
 
 static void list_senders(struct table *table, const struct gv_report_prefill_sender_list *senders)
 {
-    static const char *const more[] = {SUM_COLUMNS, "CAUSE", NULL};
+    static const char *const more[] = {SUM_COLUMNS, "CAUSE", "WHY", NULL};
     static const char *const optional[] = {"PARTIAL",  "UNEXPLAINED", "ELSEWHERE", "EVICTED", "NEW",
                                            "REQUESTS", "CHANGED",     "KEY",       NULL};
     COLUMNS_INIT(table, prefill_sender, more);
@@ -81,6 +82,7 @@ static void list_senders(struct table *table, const struct gv_report_prefill_sen
         COLUMNS_ADD(table, prefill_sender, sender);
         add_sums(table, &sender->sums);
         table_text(table, sender->sums.cause);
+        table_text(table, gv_prefill_label(sender->sums.cause));
     }
 }
 
@@ -169,6 +171,8 @@ static enum outcome print_prefill(const struct context *context, const struct wi
     list_senders(&table, &prefill->senders);
     bool is_valid = selection_apply(&selection, &table, MEMBER(json, prefill, senders));
     struct gv_report_prefill_sender_list selected = DECODE(prefill, json).senders;
+    static const char *const internals[] = {"CAUSE", NULL};
+    table_drop_unless(&table, context->wide, internals);
     table_drop_if_empty(&table, "LOADED");
     if (is_valid && context->json) {
         print_json(json_incref(json));
@@ -177,11 +181,12 @@ static enum outcome print_prefill(const struct context *context, const struct wi
     } else if (is_valid && count == 0) {
         print_line(stdout, "no engine has served a prompt in the last %s", window->words);
     } else if (is_valid) {
+        print_findings(&selected, context->wide ? count : ADVICE_LINES);
+        print_predictions(models, context->wide ? SIZE_MAX : ADVICE_LINES);
+        putchar('\n');
         print_models(context, models);
         table_print(&table, true);
         putchar('\n');
-        print_findings(&selected, context->wide ? count : ADVICE_LINES);
-        print_predictions(models, context->wide ? SIZE_MAX : ADVICE_LINES);
         print_legend(models);
         print_line(stdout,
                    "%zu of %s%zu senders in the last %s; NEW to PARTIAL are shares of the "

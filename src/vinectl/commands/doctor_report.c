@@ -148,17 +148,23 @@ static void print_text(const struct context *context, const struct answers *answ
     size_t engine_count = run->engines.count;
     bool has_untried = checkup->untried.count > 0;
     const char *word = has_untried ? "PARTIAL" : verdict_word(answers);
-    print_engines(context, &run->engines);
+    size_t note_count = checkup->notes.count;
     print_problems(context, &checkup->findings, "FINDING");
     print_problems(context, &checkup->untried, "untried");
     print_problems(context, &checkup->notes, "note");
+    print_engines(context, &run->engines);
     print_line(stdout,
                "Checked the setup of %zu node%s and %zu engine%s%s%s. For the traffic, run "
                "`vinectl status`.",
                answers->answered, plural(answers->answered), engine_count, plural(engine_count),
                engine_count > 0 ? ", from " : "", engine_count > 0 ? run->responder.node : "");
-    print_verdict_line(answers, "%s: %zu finding%s%s", count > 0 ? "DEGRADED" : word, count,
-                       plural(count), has_untried ? "; not everything could be tested" : "");
+    const char *notes =
+        note_count > 0
+            ? gv_report_print(scratch, ", %s %zu note%s on what is not available or not known",
+                              count > 0 ? "and" : "but", note_count, plural(note_count))
+            : "";
+    print_verdict_line(answers, "%s: %zu finding%s%s%s", count > 0 ? "DEGRADED" : word, count,
+                       plural(count), notes, has_untried ? "; not everything could be tested" : "");
 }
 
 /* A problem has the fields that a newer node has added. Its subjects and details are in "where". */

@@ -5,6 +5,7 @@
 #include "grapevine/base/buf.h"
 #include "vinectl/ask.h"
 #include "vinectl/columns.h"
+#include "vinectl/overview.h"
 #include "vinectl/selection.h"
 #include "vinectl/visible.h"
 
@@ -40,6 +41,83 @@ static bool read_request(const char *path, struct gv_buf *request)
         return false;
     }
     return true;
+}
+
+/* ---- the answer ---- */
+
+/* The nodes at which the request would wait. Its worker is chosen only after that. */
+static void print_waits(const struct gv_report_explanation_list *nodes)
+{
+    GV_EACH (node, *nodes) {
+        const struct gv_report_expected_wait *queue = &node->queue;
+        char expected[48] = ""; /* 0 means that the wait is not known */
+        if (queue->expected_wait_ms > 0) {
+            (void)snprintf(expected, sizeof expected, ", expected queue time %.1f s",
+                           (double)queue->expected_wait_ms / 1000);
+        }
+        char target[48] = "";
+        if (queue->ttft_target_ms > 0) {
+            (void)snprintf(target, sizeof target, ", TTFT target %.7g s",
+                           (double)queue->ttft_target_ms / 1000);
+        }
+        if (queue->waits) {
+            print_line(stdout,
+                       "at %s it would be queued for %s: %s. Class %s, %" PRIu64
+                       " ahead, longest queue time %.1f s%s%s",
+                       node->node, queue->reason, queue->why, queue->class, queue->ahead,
+                       (double)queue->longest_wait_ms / 1000, expected, target);
+        }
+    }
+}
+
+static void print_resolution(const struct gv_report_explanation *node)
+{
+    const struct gv_report_resolution *resolution = node->resolution;
+    if (resolution != NULL) {
+        print_line(stdout, "%s resolves to %s%s%s", resolution->name, node->model,
+                   resolution->fallback ? ", as a fallback for " : "",
+                   resolution->fallback ? resolution->preferred : "");
+        if (resolution->why[0] != '\0') {
+            print_line(stdout, "because %s", resolution->why);
+        }
+    }
+    if (node->side != NULL) {
+        print_line(stdout, "the %s side of the model serves it, because %s", node->side->name,
+                   node->side->why);
+    }
+}
+
+static void print_choice(const struct gv_report_leg *leg, bool is_paired)
+{
+    struct gv_maybe_number cached = share_of(leg->depth, leg->blocks);
+    const char *who = is_paired ? gv_report_print(scratch, "Its %s", leg->pool) : "It";
+    const char *rank = leg->dp_rank.is_known
+                           ? gv_report_print(scratch, "rank %" PRIu64 " of ", leg->dp_rank.value)
+                           : "";
+    const char *holding = cached.is_known
+                              ? gv_report_print(scratch, "%s of the prompt cached and ",
+                                                figure_text(cached, GV_UNIT_SHARE, false).text)
+                              : "";
+    print_line(stdout, "%s would go to %s%s, which has %s%" PRIu64 " request%s in flight.", who,
+               rank, leg->worker, holding, leg->load, leg->load == 1 ? "" : "s");
+    overview_print_part("why:", gv_report_print(scratch, "%s (policy %s)", leg->why, leg->policy));
+}
+
+/* What the first node would do. The tables that follow have the alternatives. */
+static void print_lead(const struct gv_report_explanation_list *nodes,
+                       const struct gv_report_explanation *first)
+{
+    if (nodes->count > 0 && first->worker[0] == '\0') {
+        print_line(stdout, "No worker would take it: %s %s", first->problem, first->detail);
+    }
+    GV_EACH (leg, first->legs) {
+        if (leg->worker[0] != '\0') {
+            print_choice(leg, first->legs.count > 1);
+        }
+    }
+    print_resolution(first);
+    print_waits(nodes);
+    putchar('\n');
 }
 
 /* ---- a node's candidates ---- */
@@ -88,11 +166,14 @@ static void add_candidate(struct table *table, const char *node, const struct gv
     table_text(table, leg->key);
     table_text(table, candidate->worker);
     CELL_ADD(table, candidate, candidate, dp_rank);
+    struct gv_maybe_number cached = share_of(candidate->depth, leg->blocks);
+    table_figure(table, figure_text(cached, GV_UNIT_SHARE, false).text, cached.value);
     table_text(table,
                gv_report_print(scratch, "%" PRIu64 "/%" PRIu64, candidate->depth, leg->blocks));
     CELL_ADD(table, candidate, candidate, loaded_tokens);
     CELL_ADD(table, candidate, candidate, computed_tokens);
     table_number(table, candidate->load);
+    CELL_ADD(table, candidate, candidate, prefill_ms);
     table_text(table, gv_report_print(scratch, "%.1f", candidate->score));
     table_text(table, IS_SAME_TARGET(candidate, leg) ? leg->rule : "");
     table_text(table, mark);
@@ -107,15 +188,17 @@ static size_t shown_count(const struct context *context)
     return context->wide ? SIZE_MAX : ROWS_SHOWN;
 }
 
-/* The candidates of each leg as the first node sees them, and where other nodes differ (with -o
- * wide all of them). Of a long list the best are shown. false: a message was printed. */
+/* The answer, and the candidates of each leg as the first node sees them, and where other nodes
+ * differ (with -o wide all of them). Of a long list the best are shown. false: a message was
+ * printed. */
 static bool print_candidates(const struct context *context,
                              const struct gv_report_explanation_list *nodes,
                              const struct gv_report_explanation *first)
 {
-    static const char *const names[] = {"NODE",    "KEY",       "CANDIDATE", "#RANK",  "#DEPTH",
-                                        "#LOADED", "#COMPUTED", "#LOAD",     "#SCORE", "CHOSEN",
-                                        "DIFFERS", ">COSTS",    NULL};
+    static const char *const names[] = {"NODE",   "KEY",     "CANDIDATE", "#RANK",  "#CACHED",
+                                        "#DEPTH", "#LOADED", "#COMPUTED", "#LOAD",  "#PREFILL",
+                                        "#SCORE", "CHOSEN",  "DIFFERS",   ">COSTS", NULL};
+    static const char *const internals[] = {"KEY", "DEPTH", "SCORE", "COSTS", NULL};
     struct table table;
     table_init(&table, names);
     static const char *const optional[] = {"KEY", NULL};
@@ -140,6 +223,10 @@ static bool print_candidates(const struct context *context,
     }
     is_valid = is_valid && selection_apply(&selection, &table, NULL);
     if (is_valid) {
+        print_lead(nodes, first);
+        /* With PD disaggregation the key tells the pools apart. */
+        table_drop_unless(&table, context->wide, internals + (first->legs.count > 1));
+        table_drop_if_empty(&table, "PREFILL");
         table_drop_if_empty(&table, "RANK");
         table_drop_if_empty(&table, "LOADED");
         table_drop_if_empty(&table, "COMPUTED");
@@ -201,48 +288,6 @@ static void print_nodes(const struct context *context,
     table_deinit(&table);
 }
 
-/* The nodes at which the request would wait. Its worker is chosen only after that. */
-static void print_waits(const struct gv_report_explanation_list *nodes)
-{
-    GV_EACH (node, *nodes) {
-        const struct gv_report_expected_wait *queue = &node->queue;
-        char expected[48] = ""; /* 0 means that the wait is not known */
-        if (queue->expected_wait_ms > 0) {
-            (void)snprintf(expected, sizeof expected, ", expected queue time %.1f s",
-                           (double)queue->expected_wait_ms / 1000);
-        }
-        char target[48] = "";
-        if (queue->ttft_target_ms > 0) {
-            (void)snprintf(target, sizeof target, ", TTFT target %.7g s",
-                           (double)queue->ttft_target_ms / 1000);
-        }
-        if (queue->waits) {
-            print_line(stdout,
-                       "at %s it would be queued for %s: %s. Class %s, %" PRIu64
-                       " ahead, longest queue time %.1f s%s%s",
-                       node->node, queue->reason, queue->why, queue->class, queue->ahead,
-                       (double)queue->longest_wait_ms / 1000, expected, target);
-        }
-    }
-}
-
-static void print_resolution(const struct gv_report_explanation *node)
-{
-    const struct gv_report_resolution *resolution = node->resolution;
-    if (resolution != NULL) {
-        print_line(stdout, "%s resolves to %s%s%s", resolution->name, node->model,
-                   resolution->fallback ? ", as a fallback for " : "",
-                   resolution->fallback ? resolution->preferred : "");
-        if (resolution->why[0] != '\0') {
-            print_line(stdout, "because %s", resolution->why);
-        }
-    }
-    if (node->side != NULL) {
-        print_line(stdout, "the %s side of the model serves it, because %s", node->side->name,
-                   node->side->why);
-    }
-}
-
 static void print_verdict(const struct answers *answers, const struct gv_report_explanation *first,
                           size_t different)
 {
@@ -281,14 +326,14 @@ static enum outcome show(const struct context *context, const struct answers *an
         print_verdict_json(answers, json_pack("{s:b, s:s, s:o}", "agree", different == 0, "worker",
                                               first->worker, "nodes", answers_json(answers)));
     } else {
-        print_resolution(first);
         if (!print_candidates(context, &nodes, first)) {
             return OUTCOME_USAGE;
         }
         print_passed_over(context, first);
         putchar('\n');
-        print_nodes(context, &nodes, first);
-        print_waits(&nodes);
+        if (context->wide || different > 0) {
+            print_nodes(context, &nodes, first);
+        }
         print_verdict(answers, first, different);
     }
     return answers_outcome(answers, first->worker[0] != '\0' && different == 0);

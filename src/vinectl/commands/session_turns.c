@@ -1,6 +1,7 @@
 /* session_turns.c - see session_turns.h. */
 #include "vinectl/commands/session_turns.h"
 
+#include "grapevine/diagnosis/prefill.h"
 #include "vinectl/selection.h"
 
 #include <inttypes.h>
@@ -52,7 +53,8 @@ static void explain_prefill(const struct gv_report_turn *turn, struct gv_report_
 {
     GV_EACH (cause, turn->causes) {
         if (strcmp(cause->name, "new") != 0) {
-            SAY(reasons, "recomputed %" PRIu64 " tokens (%s)", cause->count, cause->name);
+            SAY(reasons, "recomputed %" PRIu64 " tokens (%s)", cause->count,
+                gv_prefill_label(cause->name));
         }
     }
     uint64_t new_tokens = gv_report_count_of(&turn->causes, "new");

@@ -1,5 +1,6 @@
 /*
- * status.c - vinectl status: the whole cluster on one screen, and a verdict.
+ * status.c - vinectl status: the whole cluster on one screen. The verdict comes first for people,
+ * and again in the last line, which scripts and --watch rely on.
  */
 #include "vinectl/commands/diff.h"
 #include "vinectl/commands/differences.h"
@@ -16,6 +17,8 @@ struct summary {
     struct overview overview;
     struct gv_report_status own; /* of the node that has listed the members */
     size_t nodes;                /* members that have not left */
+    size_t ready_nodes;
+    struct gv_report_named_pool_size_list pools;
     struct gv_report_finding_list findings;
     struct gv_report_differences differences;
     bool agree; /* in state, options and keys */
@@ -23,11 +26,9 @@ struct summary {
     uint64_t in_flight;
 };
 
-static void add_node(struct table *table, const struct answer *answer, struct summary *summary)
+static void add_node(struct table *table, const struct answer *answer)
 {
     struct gv_report_status status = DECODE(status, answer->json);
-    summary->nodes += 1;
-    summary->in_flight += status.in_flight;
     table_text(table, answer->node);
     table_text(table, answer->status);
     table_text(table, answer->json == NULL ? "?" : status.ready ? "yes" : "no");
@@ -117,45 +118,62 @@ static void print_mesh_alarms(const struct answers *answers)
     }
 }
 
-static void print_tables(const struct context *context, const struct answers *answers,
-                         struct summary *summary)
+static void add_up(const struct answers *answers, struct summary *summary)
 {
-    static const char *const node_names[] = {"NODE",       "STATUS",   "READY",  "#UP",
-                                             "#IN-FLIGHT", "#ENTRIES", "#TRIES", "DIGEST",
-                                             "HTTP",       "CLIENTS",  NULL};
-    struct table nodes;
-    struct table pools;
-    table_init(&nodes, node_names);
+    GV_EACH (answer, *answers) {
+        if (!member_has_status(answer, "left")) {
+            struct gv_report_status status = DECODE(status, answer->json);
+            summary->nodes += 1;
+            summary->ready_nodes += status.ready;
+            summary->in_flight += status.in_flight;
+        }
+    }
+    summary->pools = count_workers(summary);
+    GV_EACH (pool, summary->pools) {
+        summary->workers.total += pool->size.total - pool->size.draining;
+        summary->workers.ready += pool->size.ready;
+    }
+}
+
+static void print_nodes(const struct context *context, const struct answers *answers)
+{
+    static const char *const names[] = {"NODE",       "STATUS",   "READY",  "#UP",
+                                        "#IN-FLIGHT", "#ENTRIES", "#TRIES", "DIGEST",
+                                        "HTTP",       "CLIENTS",  NULL};
+    static const char *const internals[] = {"ENTRIES", "TRIES", "DIGEST", NULL};
     static const char *const optional[] = {"CLIENTS", "TRIES", "ENTRIES", "DIGEST", "UP", NULL};
-    nodes.optional = optional;
-    COLUMNS_INIT(&pools, named_pool_size, nullptr);
+    struct table table;
+    table_init(&table, names);
+    table.optional = optional;
     struct gv_report_line_list left = {};
     GV_EACH (answer, *answers) {
         if (member_has_status(answer, "left")) {
             gv_report_add_line(scratch, &left, answer->node);
         } else {
-            add_node(&nodes, answer, summary);
+            add_node(&table, answer);
         }
     }
-    struct gv_report_named_pool_size_list sizes = count_workers(summary);
-    GV_EACH (pool, sizes) {
+    table_drop_unless(&table, context->wide, internals);
+    table_print(&table, context->headers);
+    table_deinit(&table);
+    if (left.count > 0) {
+        print_line(stdout, "left: %s", gv_report_join(scratch, &left, NAMES_SHOWN));
+    }
+    putchar('\n');
+}
+
+static void print_pools(const struct context *context, const struct summary *summary)
+{
+    struct table table;
+    COLUMNS_INIT(&table, named_pool_size, nullptr);
+    GV_EACH (pool, summary->pools) {
         if (pool->size.total > 0) {
-            COLUMNS_ADD(&pools, named_pool_size, pool);
-            summary->workers.total += pool->size.total - pool->size.draining;
-            summary->workers.ready += pool->size.ready;
+            COLUMNS_ADD(&table, named_pool_size, pool);
         }
     }
-    if (!context->json) {
-        table_print(&nodes, context->headers);
-        if (left.count > 0) {
-            print_line(stdout, "left: %s", gv_report_join(scratch, &left, NAMES_SHOWN));
-        }
-        putchar('\n');
-        table_print(&pools, context->headers);
-        putchar('\n');
-    }
-    table_deinit(&nodes);
-    table_deinit(&pools);
+    table_print(&table, context->headers);
+    table_deinit(&table);
+    putchar('\n');
 }
 
 static void print_status_json(const struct answers *answers, const struct summary *summary,
@@ -193,7 +211,28 @@ static json_t *ask_overview(const struct context *context, const struct answers 
     return ask_one(&brief, OVERVIEW_PATH, gv_slice_of(NULL, 0), &ignored);
 }
 
-static void print_overview(const struct context *context, struct summary *summary)
+/* As on the dashboard, which says "Down" when no node takes requests. */
+static bool is_down(const struct summary *summary)
+{
+    return summary->ready_nodes == 0 || gv_text_is(summary->overview.report.state, "down");
+}
+
+static void print_lead(const struct summary *summary, const char *problem)
+{
+    const char *cluster = summary->own.cluster_id;
+    bool is_saturated = summary->overview.report.saturated;
+    if (problem[0] != '\0') {
+        print_line(stdout, "Cluster %s is %s: %s.", cluster, is_down(summary) ? "down" : "degraded",
+                   problem);
+    } else if (overview_headline(&summary->findings, is_saturated).text[0] != '\0') {
+        print_line(stdout, "Cluster %s %s.", cluster,
+                   is_saturated ? "is saturated" : "serves, but needs attention");
+    } else {
+        print_line(stdout, "Cluster %s is healthy.", cluster);
+    }
+}
+
+static void print_findings(const struct context *context, struct summary *summary)
 {
     struct overview *overview = &summary->overview;
     if (overview->json == nullptr) {
@@ -202,11 +241,10 @@ static void print_overview(const struct context *context, struct summary *summar
         }
         print_line(stdout, "notice: Failed requests were not checked; try `vinectl top`");
     }
-    overview_print_models(context, &overview->report);
-    overview_print_tenants(context, &overview->report);
-    overview_print_capacity(context, &overview->report);
     overview_print_alarms(context, &summary->findings, true);
     overview_print_faults(context, overview);
+    differences_print_lines(&summary->differences);
+    putchar('\n');
 }
 
 /* Requests that wait are no fault, so this does not change the verdict. */
@@ -229,7 +267,7 @@ static void print_verdict(const struct answers *answers, const struct summary *s
 {
     print_mesh_alarms(answers);
     if (problem[0] != '\0') {
-        print_verdict_line(answers, "DEGRADED: %s", problem);
+        print_verdict_line(answers, "%s: %s", is_down(summary) ? "DOWN" : "DEGRADED", problem);
         return;
     }
     /* The findings of this command are newer than those of the overview. */
@@ -256,14 +294,19 @@ enum outcome status_command(const struct context *context)
     struct overview *overview = &summary.overview;
     judge_nodes(&findings, context, &answers, &summary);
     *overview = overview_of(ask_overview(context, &answers));
-    print_tables(context, &answers, &summary);
+    add_up(&answers, &summary);
     summary.findings = gv_judge_list(&findings, &overview->report);
     const char *problem = gv_judge_complaint(&findings, &overview->report, summary.workers);
     if (context->json) {
         print_status_json(&answers, &summary, problem);
     } else {
-        print_overview(context, &summary);
-        differences_print_lines(&summary.differences);
+        print_lead(&summary, problem);
+        print_findings(context, &summary);
+        print_nodes(context, &answers);
+        print_pools(context, &summary);
+        overview_print_models(context, &overview->report);
+        overview_print_tenants(context, &overview->report);
+        overview_print_capacity(context, &overview->report);
         print_admission(&summary.own.admission);
         print_verdict(&answers, &summary, problem);
     }

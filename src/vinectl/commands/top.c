@@ -134,6 +134,7 @@ static void print_group(const struct context *context, struct gv_report_group *g
             COLUMNS_ADD(&table, worker, worker);
         }
     }
+    table_drop_if_empty(&table, "FAULT");
     if (table.cell_count > 0) {
         print_line(stdout, "%s, %s pool%s",
                    group->model[0] != '\0' ? group->model : "Model not known", group->pool, part);
@@ -167,7 +168,7 @@ static uint64_t count_equal(const struct gv_report_request_list *requests,
 static void print_requests(const struct context *context, const char *title,
                            const struct gv_report_request_list *requests)
 {
-    const char *const names[] = {title,   "#AGE",  "ANSWER", "RULE", "#BLOCKS-HELD",
+    const char *const names[] = {title,   "#AGE",  "ANSWER", "RULE", "#CACHED",
                                  "#LOAD", "#TTFT", "#COUNT", NULL};
     struct table table;
     table_init(&table, names);
@@ -187,9 +188,9 @@ static void print_requests(const struct context *context, const char *title,
                  strcmp(request->outcome, "ok") == 0 ? "" : request->outcome);
         table_text(&table, text);
         table_text(&table, request->rule);
-        snprintf(text, sizeof text, "%" PRIu64 "/%" PRIu64, request->depth.value,
-                 request->blocks.value);
-        table_text(&table, request->blocks.value > 0 ? text : "");
+        table_text(&table, figure_text(share_of(request->depth.value, request->blocks.value),
+                                       GV_UNIT_SHARE, false)
+                               .text);
         table_text(&table, FIGURE(request, request, load));
         table_text(&table, FIGURE(request, request, first_token_ms));
         table_number(&table, count);

@@ -70,9 +70,9 @@ static void print_remark(const char *url, const struct gv_report_data_parallel *
 void worker_ranks_print(struct gv_report_worker_details_list workers, bool headers)
 {
     static const char *const names[] = {
-        "WORKER",   "#RANK",    "STATE",     "#IN-FLIGHT", "#QUEUED",
-        "#RUNNING", "#WAITING", "#KV-USAGE", "#BLOCKS",    "#CAPACITY-BLOCKS",
-        "#WSET",    "EVENTS",   NULL};
+        "WORKER",       "#RANK",    "STATE",     "#IN-FLIGHT", "#QUEUED",
+        "#RUNNING",     "#WAITING", "#KV-USAGE", "#BLOCKS",    "#CAPACITY-BLOCKS",
+        "#WORKING-SET", "EVENTS",   NULL};
     struct table table;
     table_init(&table, names);
     GV_EACH (worker, workers) {

@@ -18,17 +18,17 @@
 #define LISTERS_SHOWN 3
 #define TIERS_SHOWN   8
 
-/* The engine's kind, capacity and reported load, as "3 running, 1 waiting, 2 foreign, 45 % of
- * tokens", with the age of the report. */
+/* The engine's kind, capacity and reported load, as "3 running, 1 waiting, 2 from other clients, 45
+ * % of tokens", with the age of the report. */
 static void add_wide_columns(struct table *table, const struct gv_report_worker_details *worker)
 {
     const char *load = "-";
     const char *age = "-";
     const struct gv_report_engine_load *engine = worker->use.engine;
     if (engine != nullptr) {
-        load = gv_report_print(scratch,
-                               "%" PRIu64 " running, %" PRIu64 " waiting, %" PRIu64 " foreign",
-                               engine->running, engine->waiting, engine->foreign);
+        load = gv_report_print(
+            scratch, "%" PRIu64 " running, %" PRIu64 " waiting, %" PRIu64 " from other clients",
+            engine->running, engine->waiting, engine->foreign);
         if (engine->token_usage.is_known) {
             load = gv_report_print(scratch, "%s, %.1f %% of tokens", load,
                                    100 * engine->token_usage.value);
@@ -50,13 +50,13 @@ static void add_wide_columns(struct table *table, const struct gv_report_worker_
     table_number(table, worker->info.context_tokens);
 }
 
-/* How much of the reported capacity the engine really caches, and by what this is known: "as told",
- * "35 % of told, by events" or "off, by answers". Further tiers follow with the time that loading
- * takes, as a share of computing: "; host loads in 12 %". */
+/* How much of the reported capacity the engine really caches, and by what this is known: "as
+ * reported", "35 % of reported, by events" or "off, by responses". Further tiers follow with the
+ * time that loading takes, as a share of computing: "; host loads in 12 %". */
 static const char *describe_cache(const struct gv_report_worker_cache *cache,
                                   const struct gv_report_worker_use *use)
 {
-    const char *text = "as told";
+    const char *text = "as reported";
     const char *source = cache->capacity_source;
     if (!cache->prefix_caching) {
         text = "off";
@@ -65,10 +65,11 @@ static const char *describe_cache(const struct gv_report_worker_cache *cache,
     } else if (cache->evidence.trust != 1 && use->capacity_tokens == 0) {
         text = gv_report_print(scratch, "%" PRIu64 " blocks", use->capacity_blocks);
     } else if (cache->evidence.trust != 1) {
-        text = gv_report_print(scratch, "%.0f %% of told", 100 * cache->evidence.trust);
+        text = gv_report_print(scratch, "%.0f %% of reported", 100 * cache->evidence.trust);
     }
     if (strcmp(source, "events") == 0 || strcmp(source, "answers") == 0) {
-        text = gv_report_print(scratch, "%s, by %s", text, source);
+        text = gv_report_print(scratch, "%s, by %s", text,
+                               strcmp(source, "events") == 0 ? source : "responses");
     }
     for (size_t i = 1; i < cache->cache_tiers.count && i < TIERS_SHOWN; i++) {
         const struct gv_report_cache_tier *tier = &cache->cache_tiers.items[i];
@@ -185,8 +186,8 @@ static void init_table(struct table *table, bool is_wide)
         "WORKER",        "POOL",         "MODEL", "STATE",   "#IN-FLIGHT",
         "#QUEUED",       "#BLOCKS",      "CACHE", "SOURCE",  "LISTED-BY",
         "#CACHE-TOKENS", "#BATCH-LIMIT", "#TPOT", ">REASON", NULL};
-    static const char *const wide_names[] = {"CACHE-REASON", "ENGINE",  "#CAPACITY-TOKENS",
-                                             "ENGINE-LOAD",  "SAID",    "#PREFILL/S",
+    static const char *const wide_names[] = {"CACHE-REASON", "ENGINE",   "#CAPACITY-TOKENS",
+                                             "ENGINE-LOAD",  "LOAD-AGE", "#PREFILL/S",
                                              "#CONTEXT",     "KV-STORE"};
     table_init(table, names);
     for (size_t i = 0; is_wide && i < sizeof wide_names / sizeof wide_names[0]; i++) {
@@ -234,9 +235,14 @@ static enum outcome show(const struct context *context, json_t *json)
     if (!selection_apply(&context->selection, &table, items)) {
         outcome = OUTCOME_USAGE;
     } else if (!context->json) {
+        static const char *const internals[] = {"BLOCKS", NULL};
+        table_drop_unless(&table, context->wide, internals);
         table_print(&table, context->headers);
         print_line(stdout, "%s: %zu of %zu workers ready, seen from %s%s",
-                   good ? "healthy" : "DEGRADED", ready, total, listing.node,
+                   good         ? "healthy"
+                   : ready == 0 ? "DOWN"
+                                : "DEGRADED",
+                   ready, total, listing.node,
                    total == 0 ? "; see vinectl workers --help to add or undrain one" : "");
         print_warnings(listing.panic, avoided);
         if (context->wide) {

@@ -154,7 +154,7 @@ def status_has_one_count(fleet: Fleet) -> str:
             for router in routers:
                 command = [str(fleet.setup.programs / "vinectl"), f"--endpoint=http://127.0.0.1:{router.port}"]
                 text = subprocess.run([*command, "status"], capture_output=True, text=True, check=False).stdout
-                expect(re.findall(r" (\d)(?:/2 | of 2 workers)", text) == ["1", "1"], text)
+                expect(re.findall(r" (\d)(?:/2 | of 2 workers)", text) == ["1", "1", "1"], text)
     return "both nodes say 1/2 and 1 of 2"
 
 

@@ -24,7 +24,7 @@ static void explain_finds_the_prompt_of_every_api(void)
     const char *file = gv_test_path("request.json");
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
         gv_test_write(file, requests[i].body);
-        CU_ASSERT_EQUAL(run(port, ARGS("explain", file)), 0);
+        CU_ASSERT_EQUAL(run(port, ARGS("explain", "-o", "wide", file)), 0);
         CU_ASSERT_TRUE(printed(" 0/1 ")); /* the prompt has one block */
         CU_ASSERT_TRUE(printed(requests[i].path));
         CU_ASSERT_EQUAL(run(port, ARGS("explain", "--request-path", requests[i].path, file)), 0);
@@ -43,13 +43,17 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
         CU_ASSERT_EQUAL(run(port, ARGS("status")), 0);
         CU_ASSERT_TRUE(said("healthy: 3 nodes"));
         CU_ASSERT_TRUE(said("2 of 2 workers ready"));
+        CU_ASSERT_EQUAL(strncmp(all, "Cluster ", 8), 0);
+        GV_ASSERT_LACKS(all, "DIGEST");
     }
     uint16_t port = world.nodes[1].port;
+    CU_ASSERT_EQUAL(run(port, ARGS("status", "-o", "wide")), 0);
+    GV_ASSERT_CONTAINS(all, "DIGEST");
     CU_ASSERT_EQUAL(run(port, ARGS("nodes")), 0);
     CU_ASSERT_TRUE(said("healthy: 3 of 3 nodes alive"));
     CU_ASSERT_EQUAL(run(port, ARGS("workers")), 0);
     CU_ASSERT_TRUE(said("healthy: 2 of 2 workers ready"));
-    GV_ASSERT_CONTAINS(all, "as told");
+    GV_ASSERT_CONTAINS(all, "as reported");
     CU_ASSERT_EQUAL(run(port, ARGS("tree")), 0);
     CU_ASSERT_TRUE(said("healthy: 1 tries"));
     CU_ASSERT_EQUAL(run(port, ARGS("diff", "--deep")), 0);
@@ -61,6 +65,10 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     free(body);
     CU_ASSERT_EQUAL(run(port, ARGS("explain", path)), 0);
     CU_ASSERT_TRUE(said("healthy: all 3 nodes that responded choose http://"));
+    CU_ASSERT_EQUAL(strncmp(all, "It would go to http://", 22), 0);
+    GV_ASSERT_LACKS(all, "SCORE");
+    CU_ASSERT_EQUAL(run(port, ARGS("explain", "--sort", "score", path)), 0);
+    CU_ASSERT_EQUAL(run(port, ARGS("explain", "-o", "wide", path)), 0);
     GV_ASSERT_CONTAINS(all, "SCORE");
     GV_ASSERT_CONTAINS(all, "decode=");
     CU_ASSERT_EQUAL(run(port, ARGS("explain", "--all-nodes", path)),
