@@ -9,6 +9,7 @@ void gv_alarms_summarize(struct gv_report_memory *memory, struct gv_report_overv
     overview->failing = gv_findings_of_failures(&findings, symptoms);
     gv_judge_workers(&findings, &overview->groups);
     (void)gv_judge_nodes(&findings, nodes);
+    gv_judge_departures(&findings, &overview->left_nodes);
     gv_findings_of_waits(&findings, overview, &symptoms->sum.waits);
     gv_findings_of_targets(&findings, &overview->attainment);
     /* What an engine lacks comes before the misses that follow from it. */

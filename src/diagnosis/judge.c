@@ -3,6 +3,7 @@
 
 #include "diagnosis/agreement.h"
 #include "grapevine/diagnosis/links.h"
+#include "grapevine/diagnosis/stalls.h"
 
 #define SHOWN_MAX 5 /* nodes in one finding */
 
@@ -99,6 +100,28 @@ struct gv_report_differences gv_judge_nodes(struct gv_findings *findings,
     return differences;
 }
 
+void gv_judge_departures(struct gv_findings *findings, const struct gv_report_left_node_list *nodes)
+{
+    const struct gv_wording *row = &gv_catalogue[GV_FINDING_LEFT];
+    struct gv_report_line_list names = {};
+    GV_EACH (node, *nodes) {
+        if (node->since_ms.is_known && node->since_ms.value < GV_JUDGE_DEPARTURE_MS) {
+            gv_report_add_line(findings->memory, &names, node->name);
+        }
+    }
+    if (names.count > 0) {
+        bool is_one = names.count == 1;
+        const char *title = gv_report_print(
+            findings->memory, "%s %s %s left the cluster", is_one ? "Node" : "Nodes",
+            gv_report_join(findings->memory, &names, SHOWN_MAX), is_one ? "has" : "have");
+        gv_findings_add(findings, (struct gv_finding){.severity = GV_SEVERITY_NOTICE,
+                                                      .id = GV_FINDING_LEFT,
+                                                      .title = title,
+                                                      .evidence = row->consequence,
+                                                      .remedy = row->remedy});
+    }
+}
+
 static size_t count_workers(const struct gv_report_group *group, const char *state)
 {
     size_t count = 0;
@@ -144,10 +167,20 @@ static void judge_outage(struct gv_findings *findings, const struct gv_report_gr
                                 group->pool, model, has_regular ? "regular workers" : "pairs"));
 }
 
+/* That a node lists a worker as ready proves little, because an idle node checks it seldom. A
+ * frozen engine even responds to its checks. */
+static bool works_elsewhere(const struct gv_report_worker *worker)
+{
+    return (!worker->heard_elsewhere.is_known || worker->heard_elsewhere.value) &&
+           !gv_text_is(worker->fault, GV_STALLS_FROZEN);
+}
+
 /* The words do not depend on whether the node that made the overview is among those that fail. */
 static void judge_partly_ready(struct gv_findings *findings, const struct gv_report_worker *worker)
 {
-    const struct gv_wording *row = &gv_catalogue[GV_FINDING_PARTLY_READY];
+    enum gv_finding_id id =
+        works_elsewhere(worker) ? GV_FINDING_PARTLY_READY : GV_FINDING_PARTLY_NOTICED;
+    const struct gv_wording *row = &gv_catalogue[id];
     struct gv_report_memory *memory = findings->memory;
     struct gv_report_line_list names = {};
     struct gv_report_line_list places = {};
@@ -159,12 +192,15 @@ static void judge_partly_ready(struct gv_findings *findings, const struct gv_rep
     const char *nodes = gv_report_join(memory, &names, SHOWN_MAX);
     struct gv_finding finding = {
         .severity = GV_SEVERITY_WARNING,
-        .id = GV_FINDING_PARTLY_READY,
-        .subject = gv_report_print(memory, "Workers are not ready on %s", nodes),
+        .id = id,
+        .subject =
+            gv_report_print(memory, "Workers are not ready on %s. %s", nodes, row->consequence),
         .title = gv_report_print(memory, "Worker %s is not ready on %s", worker->url, nodes),
         .evidence = row->consequence,
-        .culprit = gv_report_print(memory, "Node%s %s.", places.count > 1 ? "s" : "",
-                                   gv_report_join(memory, &places, SHOWN_MAX)),
+        .culprit = gv_report_print(
+            memory, "%s%s %s.",
+            id == GV_FINDING_PARTLY_READY ? "Node" : "The engine, as seen from node",
+            places.count > 1 ? "s" : "", gv_report_join(memory, &places, SHOWN_MAX)),
         .remedy = row->remedy};
     gv_findings_add(findings, finding);
 }
@@ -305,8 +341,8 @@ static const char *complain_of_workers(struct gv_report_memory *memory,
                                        size_t ready_count, size_t worker_count)
 {
     GV_EACH (alarm, overview->alarms) {
-        if (strcmp(gv_or_empty(alarm->evidence),
-                   gv_catalogue[GV_FINDING_PARTLY_READY].consequence) == 0) {
+        if (gv_text_is(alarm->evidence, gv_catalogue[GV_FINDING_PARTLY_READY].consequence) ||
+            gv_text_is(alarm->evidence, gv_catalogue[GV_FINDING_PARTLY_NOTICED].consequence)) {
             return gv_report_print(memory, "%s; %zu of %zu workers are ready, seen from %s",
                                    alarm->title, ready_count, worker_count, overview->node);
         }

@@ -5,11 +5,13 @@ import axe from 'axe-core';
 import { startBrowser } from './browser.js';
 import { startCluster, startEngine, startMember } from './cluster.js';
 import { INCIDENTS, Scene } from './incidents.js';
+import { freePort } from './ports.js';
 import { stop } from './programs.js';
 import { startStuckCluster } from './queues.js';
-import { chat, fail } from './requests.js';
+import { chat, fail, send } from './requests.js';
 import { until } from './until.js';
 import { bearer, overviewOf, overviewWhen } from './views.js';
+import { expectRun, vinectlAt } from './vinectl.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 const MARKUP_NAME = '<b>coder';
@@ -19,7 +21,7 @@ const pending = new Set(); // requests of the open page
 
 // The test fails if the page throws, opens a dialog, breaks its content security policy, or asks another site.
 const open = async (t, node, prepare = () => {}, path = '') => {
-  const page = await browser.newPage();
+  const page = await browser.newPage({ hasTouch: true });
   const faults = [];
   page.setDefaultTimeout(60000);
   page.on('pageerror', (error) => faults.push(error.message));
@@ -98,6 +100,8 @@ test('the page follows a cluster from health to an outage', async (t) => {
   await shows(page, '#events', /Node vine-b is dead[^]*Worker \S+ is not ready/);
   await stop(engines[0], 'SIGKILL');
   await shows(page, '#state', /Down/);
+  assert.match((await vinectlAt(a, 'status')).out, /^Cluster grapevine is down: [^]*\nDOWN: .*\n$/);
+  expectRun(await vinectlAt(a, 'workers'), 1, /\nDOWN: 0 of 2 workers ready/);
   await stop(a, 'SIGKILL');
   await shows(page, '#verdict', /No response[^]*cannot be reached[^]*The data is from/);
   await startMember(t, 'vine-a', null, '--prometheus-port', new URL(a.metrics).port);
@@ -105,8 +109,8 @@ test('the page follows a cluster from health to an outage', async (t) => {
 });
 
 test('the page says who waits, and for what', async (t) => {
-  const { nodes: [a], send } = await startStuckCluster(t, 1);
-  const waiter = send(a, { 'x-tenant': MARKUP });
+  const { nodes: [a], send: enqueue } = await startStuckCluster(t, 1);
+  const waiter = enqueue(a, { 'x-tenant': MARKUP });
   const page = await open(t, a);
   await shows(page, '#queues', /regular::mock-model\s+1 default\s+1\s[^]*prefill\s+every worker[^]*<img src=x/);
   await shows(page, '#traffic', /1 at nodes/);
@@ -138,7 +142,7 @@ test('a key is asked for, and everything works by keyboard', async (t) => {
   await shows(page, '#summary', /2 of 2 nodes/);
   await chat(b, { headers: bearer('client') });
   await shows(page, '#decisions', /200/);
-  assert.doesNotMatch(await page.evaluate(() => JSON.stringify([location, localStorage, sessionStorage, document.cookie])), /secret/);
+  assert.doesNotMatch(await page.evaluate(() => JSON.stringify([location, localStorage, document.cookie])), /secret/);
 
   const tabTo = (id, name = 'Tab') => until(`the focus is in ${id}`, async () => {
     await press(name);
@@ -157,6 +161,140 @@ test('a key is asked for, and everything works by keyboard', async (t) => {
   assert.equal(await page.title(), 'Paused · Grapevine');
   await press('Enter');
   await shows(page, '#verdict', /Healthy\s+1 of 1 nodes/);
+
+  await page.reload();
+  await shows(page, '#verdict', /Healthy\s+1 of 1 nodes/);
+  await page.getByRole('button', { name: 'Forget key' }).click();
+  await page.locator('#login').waitFor();
+  assert.doesNotMatch(await page.evaluate(() => JSON.stringify(sessionStorage)), /secret/);
+});
+
+test('nodes that have left keep their rows, and are named in the verdict and the events', async (t) => {
+  const engine = await startEngine(t, '--speed', '0');
+  const [a, b, c] = await startCluster(t, 3, ['--worker-urls', engine.url]);
+  const page = await open(t, a);
+  await shows(page, '#verdict', /Healthy\s+3 of 3 nodes/);
+  await Promise.all([stop(b), stop(c)]);
+  await shows(page, '#verdict', /Healthy\s+1 of 1 nodes[^]*Nodes (b, c|c, b) have left the cluster/);
+  await shows(page, '#nodes', /a\s+ready[^]*b\s+left\s+for \d+ s[^]*c\s+left\s+for \d+ s/);
+  await shows(page, '#events', /Node [bc] is gone: it has left the cluster \(and 1 more/);
+  expectRun(await vinectlAt(a, 'top'), 0, /have left the cluster/);
+  await startMember(t, 'b', a, '--worker-urls', engine.url);
+  await shows(page, '#verdict', /2 of 2 nodes[^]*Node c has left/);
+  expectRun(await vinectlAt(a, 'nodes', 'forget', '--gone'), 0);
+  await shows(page, '#verdict', /^(?![^]*left)/);
+  assert.deepEqual(await names(page, '#nodes'), ['a', 'b']);
+});
+
+// Chromium without a window never hides a page by itself.
+const setHidden = (page, value) => page.evaluate((hidden) => {
+  Object.defineProperty(document, 'hidden', { value: hidden, configurable: true });
+  document.dispatchEvent(new Event('visibilitychange'));
+}, value);
+
+const titleShows = (page, pattern) => until(`the title shows ${pattern}`, async () => {
+  if (pending.size === 0) await page.clock.fastForward(10000);
+  return pattern.test(await page.title());
+});
+
+for (const [way, signal] of [['scrolled down', 'SIGTERM'], ['scrolled down', 'SIGSTOP'], ['paused', 'SIGTERM'], ['hidden', 'SIGTERM']]) {
+  test(`a page that is ${way} says that its data is old after ${signal} to its node, and links to the others`, async (t) => {
+    const engine = await startEngine(t, '--speed', '0');
+    const ports = { a: await freePort(), b: await freePort(), c: 0 };
+    const [a, b] = await startCluster(t, 3, (name) => ['--worker-urls', engine.url, '--prometheus-port', `${ports[name]}`]);
+    await overviewWhen(a, ({ state }) => state === 'healthy');
+    await chat(a);
+    const page = await open(t, a, (opening) => opening.setViewportSize({ width: 400, height: 500 }));
+    await shows(page, '#verdict', /Healthy\s+3 of 3 nodes/);
+    if (way === 'paused') await page.getByRole('button', { name: 'Pause' }).click();
+    if (way === 'hidden') await setHidden(page, true);
+    await page.locator('#decisions').scrollIntoViewIfNeeded();
+    if (signal === 'SIGSTOP') a.child.kill(signal);
+    else await stop(a, signal);
+    await until('the title has changed', async () => {
+      await page.clock.fastForward(10000);
+      return await page.title() === 'No response · Grapevine';
+    });
+    if (way === 'hidden') await setHidden(page, false);
+    await page.clock.fastForward(10000);
+    await shows(page, '#outdated', /data is \d+ (s|min) old\. \S+ (cannot be reached|is slow to respond)\. Other nodes:\s*b$/);
+    assert.equal(await page.locator('#outdated a').getAttribute('href'), `${b.metrics}/`);
+    assert.ok(await page.$eval('#outdated', (notice) => scrollY > 0 && notice.getBoundingClientRect().top >= 0));
+    assert.match(await page.locator('#decisions').innerText(), /(\d\d s|\d min) ago/);
+    if (way === 'paused') assert.deepEqual(await violations(page), []);
+  });
+}
+
+test('the title of a hidden tab follows the cluster', async (t) => {
+  const engine = await startEngine(t, '--speed', '0');
+  const a = await startMember(t, 'a', null, '--worker-urls', engine.url, '--health-check-interval-secs', '0.2');
+  const page = await open(t, a);
+  await shows(page, '#state', /Healthy/);
+  await setHidden(page, true);
+  await stop(engine, 'SIGKILL');
+  await titleShows(page, /^Down/);
+  await setHidden(page, false);
+  await shows(page, '#workers', /not ready/);
+});
+
+test('a scroll that begins on a chart leaves the figures live, and a tap names its time in each tile', async (t) => {
+  const a = await startMember(t, 'a', null);
+  const overview = { ...await overviewOf(a), traffic: { requests_per_s: 7 }, history: { step_ms: 60000, points: [{ age_ms: 60000, requests_per_s: 3 }] } };
+  const page = await open(t, a, (opening) => Promise.all([answerWith(opening, () => overview), opening.setViewportSize({ width: 400, height: 700 })]));
+  const chart = page.getByRole('slider', { name: 'Requests over time' }).locator('svg');
+  await chart.scrollIntoViewIfNeeded();
+  const { x, y, width, height } = await chart.boundingBox();
+  const devTools = await page.context().newCDPSession(page);
+  const touch = (type, ...touchPoints) => devTools.send('Input.dispatchTouchEvent', { type, touchPoints });
+  await touch('touchStart', { x: x + width / 2, y: y + height / 2 });
+  await shows(page, '#traffic', /Requests\s+3\s+at \d\d:\d\d:\d\d: per second/);
+  for (let step = 1; step <= 5; step++) await touch('touchMove', { x: x + width / 2, y: y - 20 * step });
+  await touch('touchEnd');
+  await shows(page, '#traffic', /Requests\s+7\s+per second/);
+});
+
+test('a frozen rank shows in the row of its worker, also at a node that has sent it nothing', async (t) => {
+  const engine = await startEngine(t, '--dp-size', '4', '--speed', '0', '--kind', 'vllm');
+  const [a, b] = await startCluster(t, 2, ['--worker-urls', engine.url, '--worker-freeze-timeout-secs', '2', '--load-monitor-interval', '0.2']);
+  for (const node of [a, b]) await overviewWhen(node, ({ groups }) => groups[0]?.workers[0].ranks?.length === 4);
+  const page = await open(t, a);
+  await shows(page, '#workers', /4 ranks\s+ready/);
+  await fetch(`${engine.url}/_mock/hold`, { method: 'POST', body: JSON.stringify({ rank: 1, frozen: true }) });
+  send(b, '/v1/chat/completions', { stream: true }, { headers: { 'x-data-parallel-rank': '1' } }).catch(() => {});
+  await shows(page, '#workers', /4 ranks\s+degraded\s+1 of 4 ranks frozen[^]*rank 1\s+frozen/);
+  await shows(page, '#models', /mock-model regular pool\s+degraded/);
+  assert.match((await vinectlAt(a, 'top')).out, /FAULT\n.*1 of 4 ranks frozen/);
+  await page.getByRole('button', { name: '4 ranks' }).click();
+  assert.match(await page.locator('#workers').innerText(), /rank 0\s+ready[^]*rank 1\s+frozen[^]*rank 3\s+ready/);
+  assert.deepEqual(await violations(page), []);
+});
+
+test('an engine that hangs is blamed, although an idle node still lists it as ready', async (t) => {
+  const engines = [await startEngine(t, '--speed', '0'), await startEngine(t, '--speed', '0')];
+  const [a, b] = await startCluster(t, 2, (name) => ['--worker-urls', ...engines.map(({ url }) => url), '--load-monitor-interval', '0',
+    ...name === 'a' ? ['--health-check-interval-secs', '3600'] : ['--health-check-interval-secs', '0.2', '--health-check-timeout-secs', '1']]);
+  for (const node of [a, b]) await overviewWhen(node, ({ summary }) => summary.startsWith('2 of 2 nodes and 2 of 2 workers'));
+  engines[0].child.kill('SIGSTOP');
+  for (const node of [a, b]) {
+    const page = await open(t, node);
+    await shows(page, '#findings', new RegExp(`${engines[0].url} is not ready on b`));
+    assert.match(await page.locator('#findings li', { hasText: engines[0].url }).first().innerText(), /probably the engine's[^]*Read the engine's log/);
+  }
+});
+
+test('the tile, the table and the sender have one hit rate, also if engines report no hits', async (t) => {
+  const engine = await startEngine(t, '--speed', '0', '--kind', 'vllm');
+  const a = await startMember(t, 'a', null, '--worker-urls', engine.url);
+  await overviewWhen(a, ({ state }) => state === 'healthy');
+  for (const length of [400, 500, 600]) await chat(a, { content: 'vine '.repeat(length) });
+  await fetch(`${engine.url}/_mock/hold`, { method: 'POST', body: JSON.stringify({ frozen: true }) });
+  chat(a, { content: 'leaf '.repeat(4000) }).catch(() => {});
+  const overview = await overviewWhen(a, ({ nodes }) => nodes[0].in_flight === 1);
+  const page = await open(t, a, (opening) => answerWith(opening, () => overview));
+  await shows(page, '#prefill', /%/);
+  const [, rate] = (await page.locator('#traffic').innerText()).match(/Cache hit rate\s+(\d+%)/);
+  const cached = await page.locator('#prefill td[data-title=Cached]').allInnerTexts();
+  assert.deepEqual(cached.filter(Boolean), [`≈ ${rate}`]);
 });
 
 test('names that look like markup stay text', async (t) => {

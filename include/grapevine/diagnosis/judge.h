@@ -15,6 +15,13 @@
 struct gv_report_differences gv_judge_nodes(struct gv_findings *findings,
                                             const struct gv_report_surveyed_node_list *nodes);
 
+/* For so long a node that has left is a notice, which is as far as the charts reach back. */
+constexpr uint64_t GV_JUDGE_DEPARTURE_MS = 3'600'000;
+
+/** Add a notice about the nodes that have left lately. That is no fault: clusters scale down. */
+void gv_judge_departures(struct gv_findings *findings,
+                         const struct gv_report_left_node_list *nodes);
+
 /** Add the findings about the states of the workers in the groups of an overview. */
 void gv_judge_workers(struct gv_findings *findings, const struct gv_report_group_list *groups);
 

@@ -129,6 +129,15 @@ static void set_hit_rate(struct gv_report_memory *memory, struct gv_report_traff
     }
 }
 
+/* Views show this where no engine reports hits, beside the causes of prefill. Those count tokens
+ * when a response ends, so it does too; blocks are counted when a request is routed. */
+static struct gv_maybe_number predicted_hit_rate(const double *of)
+{
+    return of[GV_FIGURE_CACHEABLE_TOKENS] <= 0 && of[GV_FIGURE_ESTIMATED_QUERIES] > 0
+               ? share_of(of[GV_FIGURE_ESTIMATED_HITS], of[GV_FIGURE_ESTIMATED_QUERIES])
+               : share_of(of[GV_FIGURE_MATCHED_BLOCKS], of[GV_FIGURE_BLOCKS]);
+}
+
 struct gv_maybe_number gv_figures_first_token_ms(const struct gv_figures *figures, double share)
 {
     const double *buckets = figures->of + GV_FIGURE_FIRST_TOKEN;
@@ -151,7 +160,7 @@ struct gv_report_traffic gv_figures_describe(struct gv_report_memory *memory,
         .input_tokens_per_s = of[GV_FIGURE_INPUT_TOKENS],
         .output_tokens_per_s = of[GV_FIGURE_OUTPUT_TOKENS],
         .failed_share = share_of(of[GV_FIGURE_FAILED], of[GV_FIGURE_REQUESTS]),
-        .predicted_hit_rate = share_of(of[GV_FIGURE_MATCHED_BLOCKS], of[GV_FIGURE_BLOCKS]),
+        .predicted_hit_rate = predicted_hit_rate(of),
         .first_token_p50_ms = gv_figures_first_token_ms(per_second, 0.5),
         .first_token_p95_ms = gv_figures_first_token_ms(per_second, 0.95)};
     mark_estimate(memory, &traffic, GV_REPORT_NAME(traffic, input_tokens_per_s),

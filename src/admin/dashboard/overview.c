@@ -11,6 +11,7 @@
 #include "admin/dashboard/targets.h"
 #include "admin/prefill/prefill_report.h"
 #include "admin/sessions/session_counts.h"
+#include "grapevine/diagnosis/stalls.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/workers/loopback.h"
@@ -25,6 +26,9 @@ struct gv_overview_worker {
     struct gv_figures per_second;
     struct gv_report_line_list avoiding; /* the names of nodes */
     struct gv_report_named_text_list not_ready_on;
+    struct gv_maybe_count not_ready_ms; /* the longest time on those nodes */
+    struct gv_maybe_count heard_ms;     /* the shortest time since its last byte, on the others */
+    struct gv_report_stall_list stalls;
 };
 
 enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin_parts *parts,
@@ -79,6 +83,30 @@ static void add_to_workers(struct gv_overview *overview, const char *node,
     }
 }
 
+static void add_contacts(struct gv_overview *overview, const struct gv_report_part *report)
+{
+    overview->lacks_contacts = overview->lacks_contacts || !report->heard_ms.is_known;
+    GV_EACH (age, report->not_ready_ms) {
+        struct gv_overview_worker *worker = find_worker(overview, age->name);
+        if (worker != nullptr && age->count >= worker->not_ready_ms.value) {
+            worker->not_ready_ms = gv_known_count(age->count);
+        }
+    }
+    GV_EACH (age, report->heard_ms) {
+        struct gv_overview_worker *worker = find_worker(overview, age->name);
+        if (worker != nullptr &&
+            (!worker->heard_ms.is_known || age->count < worker->heard_ms.value)) {
+            worker->heard_ms = gv_known_count(age->count);
+        }
+    }
+    GV_EACH (stall, report->stalls) {
+        struct gv_overview_worker *worker = find_worker(overview, stall->url);
+        if (worker != nullptr) {
+            GV_REPORT_APPEND(&overview->memory, &worker->stalls, stall);
+        }
+    }
+}
+
 static bool is_newer(const void *first, const void *second)
 {
     const struct gv_report_request *a = first;
@@ -126,7 +154,9 @@ static void add_report(struct gv_overview *overview, struct gv_report_node *node
     node->queued = gv_known_count(report->admission.waiting_here);
     node->alarms = report->alarms;
     node->alarms.is_known = true;
+    node->dashboard_url = report->dashboard_url;
     add_to_workers(overview, node->name, report);
+    add_contacts(overview, report);
     keep_newest(overview, &overview->decisions, &report->decisions, node->name);
     keep_newest(overview, &overview->failures, &report->failures, node->name);
     GV_REPORT_SORT(&report->model_token_times, by_model); /* Each group looks for its own. */
@@ -156,6 +186,31 @@ void gv_overview_add(struct gv_overview *overview, const struct gv_member *membe
         surveyed.survey = report->survey;
     }
     GV_REPORT_APPEND(memory, &overview->surveyed_nodes, &surveyed);
+}
+
+static struct gv_report_left_node_list list_left_nodes(struct gv_overview *overview)
+{
+    struct gv_report_memory *memory = &overview->memory;
+    struct gv_report_left_node_list nodes = {};
+    struct gv_mesh_view view;
+    if (gv_mesh_view_get(overview->parts->mesh, &view) != GV_OK) {
+        return nodes;
+    }
+    for (uint32_t i = 0; i < view.member_count; i++) {
+        const struct gv_member *member = &view.members[i];
+        const char *name =
+            member->status == GV_MEMBER_LEFT ? gv_report_text(memory, member->name) : nullptr;
+        /* It is among the others if it was asked before it left, or is this node. */
+        if (name != nullptr && GV_REPORT_FIND(overview->nodes, name, name) == nullptr) {
+            const struct gv_report_left_node node = {
+                .name = name,
+                .version = gv_report_text(memory, member->version),
+                .url = gv_report_text(memory, member->http_url)};
+            GV_REPORT_APPEND(memory, &nodes, &node);
+        }
+    }
+    gv_mesh_view_deinit(&view);
+    return nodes;
 }
 
 /* ---- workers ---- */
@@ -226,6 +281,19 @@ static struct gv_report_worker describe_worker(struct gv_overview *overview,
     if (sums->avoiding.count < overview->reports.count) {
         described.not_ready_on = sums->not_ready_on;
     }
+    if (described.not_ready_on.count > 0 && !overview->lacks_contacts) {
+        described.heard_elsewhere = gv_known_flag(sums->heard_ms.is_known &&
+                                                  sums->heard_ms.value < sums->not_ready_ms.value);
+    }
+    for (uint32_t i = 0; i < worker->rank_count; i++) {
+        load = gv_load_get(shared->load, worker->ranks[i].index);
+        const struct gv_report_rank rank = {.dp_rank = worker->ranks[i].rank,
+                                            .state = described.state,
+                                            .in_flight =
+                                                (uint64_t)load.own_count + load.remote_count};
+        GV_REPORT_APPEND(memory, &described.ranks, &rank);
+    }
+    gv_stalls_mark(memory, &described, &sums->stalls);
     return described;
 }
 
@@ -371,6 +439,7 @@ struct gv_report_overview gv_overview_describe(struct gv_overview *overview,
         .window_s = (double)window_ms / 1000,
         .traffic = gv_figures_describe(memory, &overview->per_second),
         .nodes = overview->nodes,
+        .left_nodes = list_left_nodes(overview),
         .groups = describe_groups(overview),
         .decisions = overview->decisions,
         .failures = overview->failures,

@@ -26,7 +26,8 @@ struct gv_overview {
     struct gv_report_surveyed_node_list surveyed_nodes;
     struct gv_figures per_second;
     struct gv_token_times token_times; /* per second */
-    struct gv_symptoms symptoms;       /* once all reports are there */
+    bool lacks_contacts; /* a node of 0.7.0 does not report when it has heard from engines */
+    struct gv_symptoms symptoms; /* once all reports are there */
 };
 
 /** Errors: GV_ENOMEM; then it needs no deinit. */

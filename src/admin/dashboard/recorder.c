@@ -66,6 +66,13 @@ static void add_nodes(struct gv_report_memory *memory, struct gv_condition_list 
         if (member->status == GV_MEMBER_DEAD) {
             add_condition(memory, conditions,
                           (struct condition){"Node", member->name, "dead", "warning", ""});
+        } else if (member->status == GV_MEMBER_LEFT) {
+            /* A node that was never in contact may have left long before this one started. */
+            if (member->last_contact_ms != 0) {
+                add_condition(memory, conditions,
+                              (struct condition){"Node", member->name, "gone", "notice",
+                                                 "it has left the cluster"});
+            }
         } else if (member->status == GV_MEMBER_SUSPECT || !member->ready) {
             add_condition(memory, conditions,
                           (struct condition){"Node", member->name, "not ready", NULL, ""});
@@ -219,6 +226,13 @@ static struct gv_maybe_count since_ms(struct gv_report_memory *memory,
     return age_ms >= 0 ? gv_known_count((uint64_t)age_ms) : (struct gv_maybe_count){};
 }
 
+struct gv_maybe_count gv_recorder_worker_since_ms(struct gv_report_memory *memory,
+                                                  const struct gv_recorder *recorder,
+                                                  const char *url)
+{
+    return since_ms(memory, &recorder->events, "Worker", url, "not_ready");
+}
+
 void gv_recorder_describe(struct gv_report_memory *memory, const struct gv_recorder *recorder,
                           struct gv_report_overview *overview)
 {
@@ -226,6 +240,9 @@ void gv_recorder_describe(struct gv_report_memory *memory, const struct gv_recor
     overview->events = gv_events_report(memory, events, gv_clock_us() / 1000);
     GV_EACH (node, overview->nodes) {
         node->since_ms = since_ms(memory, events, "Node", node->name, node->state);
+    }
+    GV_EACH (node, overview->left_nodes) {
+        node->since_ms = since_ms(memory, events, "Node", node->name, "left");
     }
     GV_EACH (group, overview->groups) {
         GV_EACH (worker, group->workers) {

@@ -29,4 +29,9 @@ void gv_recorder_describe(struct gv_report_memory *memory, const struct gv_recor
 bool gv_recorder_is_settled(const struct gv_recorder *recorder, const uint8_t digest[16],
                             uint64_t now_ms);
 
+/** For how long a worker that is not ready here has been so; unknown before the next tick. */
+struct gv_maybe_count gv_recorder_worker_since_ms(struct gv_report_memory *memory,
+                                                  const struct gv_recorder *recorder,
+                                                  const char *url);
+
 #endif

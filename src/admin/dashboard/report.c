@@ -17,6 +17,7 @@
 #include "grapevine/mesh/view.h"
 #include "grapevine/proxy/readiness.h"
 #include "grapevine/proxy/recent.h"
+#include "grapevine/routing/health/outlier.h"
 #include "grapevine/routing/health/panic.h"
 #include "grapevine/routing/workers/loopback.h"
 
@@ -141,6 +142,67 @@ static void add_avoided(struct gv_report_memory *memory, struct gv_report_part *
     }
 }
 
+static void add_stall(struct gv_report_memory *memory, struct gv_report_part *report,
+                      struct gv_outlier outlier, const char *url, struct gv_maybe_count dp_rank)
+{
+    if (outlier.is_frozen || outlier.is_lost) {
+        const struct gv_report_stall stall = {gv_report_string(memory, url), dp_rank,
+                                              outlier.is_lost};
+        GV_REPORT_APPEND(memory, &report->stalls, &stall);
+    }
+}
+
+/* What this node has seen of each engine. Idle nodes notice a fault later than busy ones, so the
+ * overview needs the times to tell a fault of the engine from one of the network. */
+static void add_contacts(struct gv_report_memory *memory, struct gv_report_part *report,
+                         const struct gv_admin_parts *parts, uint64_t now_ms)
+{
+    const struct gv_proxy_shared *shared = parts->shared;
+    const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    report->heard_ms.is_known = true;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        uint64_t heard_at_ms =
+            gv_activity_last(shared->activity, GV_ACTIVITY_HEARD, worker->engine);
+        if (worker->state == GV_WORKER_READY && heard_at_ms > 0) {
+            const struct gv_report_named_count age = {gv_report_string(memory, worker->url),
+                                                      now_ms > heard_at_ms ? now_ms - heard_at_ms
+                                                                           : 0};
+            GV_REPORT_APPEND(memory, &report->heard_ms, &age);
+        }
+        add_stall(memory, report, gv_outlier_get(shared->load, worker->index), worker->url,
+                  (struct gv_maybe_count){});
+        for (uint32_t rank = 0; rank < worker->rank_count; rank++) {
+            add_stall(memory, report, gv_outlier_get(shared->load, worker->ranks[rank].index),
+                      worker->url, gv_known_count(worker->ranks[rank].rank));
+        }
+    }
+    gv_registry_release(shared->registry, view);
+    GV_EACH (worker, report->not_ready) {
+        const struct gv_report_named_count age = {
+            worker->name, gv_recorder_worker_since_ms(memory, parts->recorder, worker->name).value};
+        GV_REPORT_APPEND(memory, &report->not_ready_ms, &age);
+    }
+}
+
+/* The host is the one at which other nodes reach this one. NULL: a link would lead nowhere. */
+static const char *dashboard_url(struct gv_report_memory *memory,
+                                 const struct gv_admin_parts *parts)
+{
+    const struct gv_config *config = parts->shared->config;
+    struct gv_slice host = gv_url_host(parts->http_url);
+    struct gv_slice bound = gv_slice_text(config->prometheus_host);
+    struct gv_addr addr;
+    bool is_open = !gv_host_is_loopback(bound) ||
+                   (gv_addr_parse(bound, 1, &addr) == GV_OK && gv_addr_is_unspecified(&addr));
+    if (config->prometheus_port == 0 || !(is_open || gv_host_is_loopback(host))) {
+        return nullptr;
+    }
+    return gv_report_print(memory, "%s://%.*s:%u/", parts->tls != nullptr ? "https" : "http",
+                           (int)host.len, (const char *)host.data,
+                           (unsigned)config->prometheus_port);
+}
+
 struct gv_report_part gv_dashboard_own_report(struct gv_report_memory *memory,
                                               const struct gv_admin_parts *parts)
 {
@@ -187,6 +249,8 @@ void gv_dashboard_add_details(struct gv_report_memory *memory, const struct gv_a
                               struct gv_report_part *report)
 {
     uint64_t now_ms = gv_clock_us() / 1000;
+    add_contacts(memory, report, parts, now_ms);
+    report->dashboard_url = dashboard_url(memory, parts);
     if (with_history) {
         report->history = gv_history_report(memory, &parts->recorder->history, now_ms);
     }

@@ -1,5 +1,7 @@
 /* test_judge.c - the overview, `status` and `doctor` get the same findings from the judge. */
 #include "grapevine/diagnosis/judge.h"
+#include "grapevine/diagnosis/stalls.h"
+#include "grapevine/diagnosis/traffic.h"
 #include "reports.h"
 #include "support/suite.h"
 
@@ -202,7 +204,105 @@ static void a_list_counts_the_texts_that_it_has_no_room_for(void)
     }
 }
 
-GV_SUITE("admin/judge", GV_CASE(the_odd_node_is_named_in_clusters_of_any_size),
+static void the_network_is_blamed_only_if_the_engine_has_worked_for_another_node_since(void)
+{
+    static const struct {
+        struct gv_maybe_flag heard_elsewhere; /* unknown beside 0.7.0 */
+        const char *fault, *remedy;
+    } rows[] = {{{true, true}, nullptr, "firewall"},
+                {{}, nullptr, "firewall"},
+                {{false, true}, nullptr, "engine's log"},
+                {{true, true}, GV_STALLS_FROZEN, "engine's log"}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_report_worker worker = {.url = "http://e",
+                                          .state = "failing",
+                                          .heard_elsewhere = rows[i].heard_elsewhere,
+                                          .fault = rows[i].fault};
+        GV_REPORT_APPEND(memory(), &worker.not_ready_on,
+                         (&(struct gv_report_named_text){"b", "silent"}));
+        struct gv_report_group group = {
+            .model = "m", .pool = "regular", .workers = {.items = &worker, .count = 1}};
+        struct gv_findings findings = {.memory = memory()};
+        gv_judge_workers(&findings, &(struct gv_report_group_list){.items = &group, .count = 1});
+        CU_ASSERT_EQUAL_FATAL(findings.list.count, 1);
+        GV_ASSERT_CONTAINS(findings.list.items[0].finding.remedy, rows[i].remedy);
+    }
+}
+
+static void a_rank_is_out_of_service_if_any_node_finds_that(void)
+{
+    struct gv_report_rank ranks[] = {{4, "ready", 0}, {5, "ready", 0}, {6, "ready", 0}};
+    struct gv_report_stall stalls[] = {{"e", {5, true}, false},
+                                       {"e", {5, true}, false},
+                                       {"e", {6, true}, true},
+                                       {"e", {6, true}, false},
+                                       {"e", {}, false}};
+    static const char *const faults[] = {"",
+                                         "1 of 3 ranks frozen",
+                                         "1 of 3 ranks frozen",
+                                         "2 of 3 ranks frozen or lost",
+                                         "2 of 3 ranks frozen or lost",
+                                         GV_STALLS_FROZEN};
+    for (size_t count = 0; count < sizeof faults / sizeof faults[0]; count++) {
+        struct gv_report_worker worker = {.ranks = {.items = ranks, .count = 3}};
+        gv_stalls_mark(memory(), &worker,
+                       &(struct gv_report_stall_list){.items = stalls, .count = count});
+        CU_ASSERT_STRING_EQUAL(gv_or_empty(worker.fault), faults[count]);
+    }
+    CU_ASSERT_STRING_EQUAL(ranks[0].state, "ready");
+    CU_ASSERT_STRING_EQUAL(ranks[1].state, "frozen");
+    CU_ASSERT_STRING_EQUAL(ranks[2].state, "lost");
+}
+
+static void nodes_that_have_left_are_a_notice_for_an_hour(void)
+{
+    struct gv_report_left_node nodes[] = {
+        {.name = "a", .since_ms = gv_known_count(GV_JUDGE_DEPARTURE_MS)},
+        {.name = "b"},
+        {.name = "c", .since_ms = gv_known_count(GV_JUDGE_DEPARTURE_MS - 1)},
+        {.name = "d", .since_ms = gv_known_count(0)}};
+    static const char *const titles[] = {"", "", "", "Node c has left the cluster",
+                                         "Nodes c, d have left the cluster"};
+    for (size_t count = 0; count < sizeof titles / sizeof titles[0]; count++) {
+        struct gv_findings findings = {.memory = memory()};
+        gv_judge_departures(&findings,
+                            &(struct gv_report_left_node_list){.items = nodes, .count = count});
+        struct gv_report_overview overview =
+            DECODED(overview, overview_of((struct scene){.count = 1}));
+        gv_judge_conclude(&findings, false, &overview);
+        CU_ASSERT_STRING_EQUAL(overview.alarms.count > 0 ? overview.alarms.items[0].title : "",
+                               titles[count]);
+        CU_ASSERT_STRING_EQUAL(overview.verdict, "healthy");
+    }
+}
+
+static void a_token_limit_is_advised_only_for_the_tenant_that_uses_the_most(void)
+{
+    for (unsigned heaviest = 0; heaviest < 2; heaviest++) {
+        struct gv_report_overview overview = DECODED(
+            overview, json_pack("{s:[{s:s, s:{s:s, s:s}}], s:[{s:s}, {s:s}]}", "groups", "model",
+                                "m", "saturation", "key", "regular::m", "remedy", "Add engines.",
+                                "tenants", "name", names[heaviest], "name", names[1 - heaviest]));
+        struct gv_report_named_count sender = {"tenant a", 9};
+        struct gv_report_wait_counts waiting = {.count = 10,
+                                                .senders = {.items = &sender, .count = 1}};
+        struct gv_report_model_waits waits = {.model = "m", .places.node = &waiting};
+        struct gv_findings findings = {.memory = memory()};
+        gv_findings_of_waits(&findings, &overview,
+                             &(struct gv_report_model_waits_list){.items = &waits, .count = 1});
+        CU_ASSERT_EQUAL_FATAL(findings.list.count, 1);
+        CU_ASSERT_EQUAL(strstr(findings.list.items[0].finding.remedy, "--tenant-token-limit") !=
+                            nullptr,
+                        heaviest == 0);
+    }
+}
+
+GV_SUITE("admin/judge",
+         GV_CASE(the_network_is_blamed_only_if_the_engine_has_worked_for_another_node_since),
+         GV_CASE(a_rank_is_out_of_service_if_any_node_finds_that),
+         GV_CASE(nodes_that_have_left_are_a_notice_for_an_hour),
+         GV_CASE(a_token_limit_is_advised_only_for_the_tenant_that_uses_the_most),
+         GV_CASE(the_odd_node_is_named_in_clusters_of_any_size),
          GV_CASE(a_partition_has_two_sides_and_a_restart_is_none),
          GV_CASE(the_remedy_of_links_has_their_ports_and_the_node_that_all_share),
          GV_CASE(the_views_agree_on_every_finding_of_the_catalogue),

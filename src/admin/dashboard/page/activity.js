@@ -4,6 +4,7 @@ import { TRAFFIC_COLUMNS, badge, byId, column, element, filled, head, note, patc
 import { UNKNOWN, address, age, amount, clock, grouped, naturally, percent, time, whole } from './format.js';
 
 const DECISION_ROWS = 12;
+const LEFT_ROWS = 10; // each rollout may leave the names of all its old nodes behind
 
 const classesOf = ({ classes }) =>
   Object.entries(classes).filter(([, count]) => count > 0).map(([name, count]) => `${count} ${name}`).join(', ');
@@ -26,10 +27,11 @@ export function showQueues({ admission: { note: text = '', queues = [] } }) {
     row(QUEUE_COLUMNS, queue, 'group'), queue.tenants.map((tenant) => row(QUEUE_COLUMNS, tenant))))]);
 }
 
-export function showEvents({ events = [], atMs }) {
+// `lagMs` is the time since the overview came.
+export function showEvents({ events = [], atMs }, lagMs = 0) {
   byId('happened').hidden = events.length === 0;
   patch(byId('events'), events.map(({ age_ms, level, text, count }) => element('li', {},
-    element('span', { class: 'since' }, `${age_ms < 86400e3 ? `${clock(atMs - age_ms).slice(0, 5)}, ` : ''}${age(age_ms / 1000)} ago`),
+    element('span', { class: 'since' }, `${age_ms < 86400e3 ? `${clock(atMs - age_ms).slice(0, 5)}, ` : ''}${age((age_ms + lagMs) / 1000)} ago`),
     badge(level), element('span', {}, text, count > 1 && ` (and ${whole(count - 1)} more like it)`))));
 }
 
@@ -44,10 +46,13 @@ const NODE_COLUMNS = [
   column('text', 'Address', (node) => address(node.url)),
 ];
 
-export function showNodes({ nodes }) {
+export function showNodes({ nodes, left_nodes = [] }) {
   const columns = filled(NODE_COLUMNS, nodes);
-  showTable('nodes', columns,
-    [...nodes].sort((a, b) => naturally(a.name, b.name)).map((node) => row(columns, node, troubleOf(node))));
+  const latest = left_nodes.toSorted((a, b) => (a.since_ms ?? Number.MAX_VALUE) - (b.since_ms ?? Number.MAX_VALUE)).slice(0, LEFT_ROWS);
+  const byName = (a, b) => naturally(a.name, b.name);
+  showTable('nodes', columns, nodes.toSorted(byName).map((node) => row(columns, node, troubleOf(node))),
+    latest.sort(byName).map((node) => row(columns, { ...node, state: 'left' })),
+    left_nodes.length > LEFT_ROWS && remark(columns, `${left_nodes.length - LEFT_ROWS} more have left; “vinectl nodes” lists all.`));
 }
 
 function reasonOf({ rule, depth, blocks, load, eligible, retries, queue_ms, queue_reason }) {
@@ -80,11 +85,11 @@ const DECISION_COLUMNS = [
 const likeness = ({ prefill, worker, model, status, outcome, rule, queue_reason, depth, blocks }) =>
   [prefill, worker, model, status, outcome, rule, queue_reason, Math.round(4 * depth / blocks)];
 
-export function showDecisions({ decisions = [], failures = [] }) {
+export function showDecisions({ decisions = [], failures = [] }, lagMs = 0) {
   const onlyFailures = byId('only-failures').checked;
   const requests = [...onlyFailures ? [] : decisions, ...failures.map((request) => ({ ...request, hasFailed: true }))]
     .sort((a, b) => a.age_ms - b.age_ms);
-  const kinds = grouped(requests, likeness).map((alike) => ({ ...alike[0], count: alike.length }));
+  const kinds = grouped(requests, likeness).map((alike) => ({ ...alike[0], age_ms: alike[0].age_ms + lagMs, count: alike.length }));
   const shown = kinds.slice(0, onlyFailures ? Infinity : DECISION_ROWS);
   showTable('decisions', DECISION_COLUMNS, shown.map((request) => row(DECISION_COLUMNS, request)),
     kinds.length > shown.length && remark(DECISION_COLUMNS, `${kinds.length - shown.length} older ones are not shown.`),

@@ -107,7 +107,8 @@ function tile({ title, lines, format, tick = format, least, headline, detail, is
   const endMs = points.at(-1).atMs;
   const value = headline?.(point) ?? format(point[lines[0]]);
   return element('div', {}, element('dt', {}, title), element('dd', {},
-    element('strong', { class: isBad?.(point) ? 'bad' : '' }, value), ' ', note(detail(point)),
+    element('strong', { class: isBad?.(point) ? 'bad' : '' }, value), ' ',
+    note(`${cursorAtMs === undefined ? '' : `at ${clock(point.atMs)}: `}${detail(point)}`),
     element('div', {
       class: 'chart', role: 'slider', tabindex: 0, 'aria-label': `${title} over time`,
       'aria-valuemin': -spanMs / 1000, 'aria-valuemax': 0, 'aria-valuenow': Math.round((point.atMs - endMs) / 1000),
@@ -162,6 +163,8 @@ const traffic = byId('traffic');
 traffic.addEventListener('pointermove', onPointer);
 traffic.addEventListener('pointerdown', onPointer);
 traffic.addEventListener('keydown', onKey);
+// The browser has taken the touch for a scroll.
+traffic.addEventListener('pointercancel', () => moveCursor(undefined));
 // A finger leaves as soon as it is lifted; its cursor stays until the focus moves on.
 traffic.addEventListener('pointerleave', ({ pointerType }) => pointerType === 'touch' || moveCursor(undefined));
 traffic.addEventListener('focusout', ({ relatedTarget }) => traffic.contains(relatedTarget) || moveCursor(undefined));

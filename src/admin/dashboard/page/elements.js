@@ -7,7 +7,7 @@ import { UNKNOWN, age, amount, percent, time } from './format.js';
 const TONES = new Map(Object.entries({
   healthy: 'good', ready: 'good', over: 'good',
   degraded: 'warning', warning: 'warning', pending: 'warning', suspect: 'warning', saturated: 'warning',
-  down: 'bad', critical: 'bad', dead: 'bad', not_ready: 'bad', failed: 'bad', failing: 'bad',
+  down: 'bad', critical: 'bad', dead: 'bad', not_ready: 'bad', failed: 'bad', failing: 'bad', frozen: 'bad', lost: 'bad',
 }));
 export const toneOf = (word) => TONES.get(word) ?? 'neutral';
 export const troubleOf = ({ state }) => (['warning', 'bad'].includes(toneOf(state)) ? toneOf(state) : '');

@@ -50,7 +50,8 @@ const COLUMNS = [
   column('text', 'Model and sender', (item) => [element('bdi', {}, item.name ?? item.model), ' ',
     item.is_wasteful && badge('wastes prefill', 'warning'), note(item.client !== item.name && item.client)]),
   figure('Requests', (item) => item.requests, amount),
-  column('number', 'Cached', (item) => [mark(item) + percent(item.cached_tokens / item.prompt_tokens),
+  // A model's hit rate stands only in the table of models, whose window differs a little from this one.
+  column('number', 'Cached', (item) => [item.name !== undefined && mark(item) + percent(item.cached_tokens / item.prompt_tokens),
     note(item.loaded_tokens > 0 && `${amount(item.loaded_tokens)} loaded`)]),
   column('number', 'Computed', (item) => mark(item) + amount(item.computed_tokens)),
   column('text picture', 'Cause', picture),
@@ -69,7 +70,7 @@ function bodyOf(model, senders) {
 
 export function showPrefill({ prefill: { window_secs, models = [], senders = [] } = {} }) {
   byId('computing').hidden = models.length === 0;
-  setText('prefill-window', `Prompt tokens of the last ${age(window_secs)}; ≈ marks those that include estimates.`);
+  setText('prefill-window', `Prompt tokens of the last ${age(window_secs)}, and a fading part of those before; ≈ marks estimates.`);
   patch(byId('legend'), PARTS.map(([kind, label]) => element('li', { class: kind }, label)));
   patch(byId('prefill'), [head(COLUMNS),
     ...models.slice(0, MODEL_ROWS).map((model) => bodyOf(model, senders.filter((sender) => sender.model === model.model))),

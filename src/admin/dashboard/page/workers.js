@@ -4,16 +4,21 @@ import { TRAFFIC_COLUMNS, badge, bar, byId, column, element, figure, filled, not
 import { address, amount, grouped, naturally, percent, plural, sum, whole } from './format.js';
 
 const ROWS = 50; // of each table
+const RANK_ROWS = 8; // of a worker that is not unfolded
 const LIKE_FAULTS = 3; // so many workers with the same fault share a row
 
 const severity = ({ state }) => ['good', 'neutral', 'warning', 'bad'].indexOf(toneOf(state));
 const modelName = ({ model, pool }) => `${model || 'Model not known'}${pool === 'regular' ? '' : ` (${pool})`}`;
 
+// An engine stays ready while a rank of it is out of service, or while nothing else could take its requests.
+const withFault = (worker) => (worker.state === 'ready' && worker.fault
+  ? { ...worker, state: worker.fault === 'frozen' ? 'frozen' : 'degraded' } : worker);
+
 // ---- models ----
 
 function modelOf(group) {
   const ready = group.workers.filter(({ state }) => state === 'ready').length;
-  const hasFault = group.workers.some(troubleOf);
+  const hasFault = group.workers.map(withFault).some(troubleOf);
   const state = ready === 0 ? (hasFault ? 'down' : 'no_workers') : group.saturation ? 'saturated' : hasFault ? 'degraded' : 'ready';
   return { ...group, ready, state, in_flight: sum(group.workers, (worker) => worker.in_flight) };
 }
@@ -53,24 +58,32 @@ export function showModels({ groups, prefill }) {
 // ---- workers ----
 
 let workers = [];
+const unfolded = new Set(); // the URLs of the workers whose ranks are all shown
 let order = { title: 'State', sign: 1 }; // a sign of 1 is the column's own order: the worst or largest first
 
 const engineOf = ({ engine }) => (engine?.stale ? undefined : engine);
 const byAddress = (a, b) => naturally(a.url, b.url);
 
-function nameOf({ url, alike, state, reason, model_count, listed_only_by }) {
+function nameOf({ url, alike, state, reason, model_count, listed_only_by, ranks, dp_rank }) {
+  if (dp_rank !== undefined) return `rank ${dp_rank}`;
   if (alike) {
     return [element('button', { type: 'button', 'data-state': state }, `List ${plural(alike.length, 'worker')}`),
       note(`such as ${address(url)}`), note(reason)];
   }
   return [address(url), note(reason), note(model_count > 1 && `serves ${model_count} models`),
-    note(listed_only_by && `listed only by ${listed_only_by}`)];
+    note(listed_only_by && `listed only by ${listed_only_by}`),
+    note(ranks && element('button', { type: 'button', 'data-ranks': url, 'aria-expanded': unfolded.has(url) }, plural(ranks.length, 'rank')))];
+}
+
+// Ranks that are out of service always have a row; the others come on request.
+function ranksOf({ url, ranks = [] }) {
+  return unfolded.has(url) ? ranks : ranks.filter(({ state }) => ['frozen', 'lost'].includes(state)).slice(0, RANK_ROWS);
 }
 
 const workerColumns = (highestLoad) => [
   { ...column('text', 'Worker', nameOf), compare: byAddress, ascends: true },
   // Not by load, which would move the rows at every update.
-  { ...column('state', 'State', (worker) => [...stateOf(worker), note(worker.isSlow && 'slower than the others')]),
+  { ...column('state', 'State', (worker) => [...stateOf(worker), note(worker.fault !== worker.state && worker.fault), note(worker.isSlow && 'slower than the others')]),
     compare: (a, b) => severity(b) - severity(a) || b.strain - a.strain },
   { ...column('text', 'Model', (worker) => worker.model), compare: (a, b) => naturally(a.model, b.model), ascends: true },
   { ...figure('In flight', (worker) => worker.in_flight, amount),
@@ -130,13 +143,14 @@ function draw() {
   const rest = sum(rows.slice(ROWS), ({ alike }) => alike?.length ?? 1);
   setText('found', found.length < workers.length ? `${whole(found.length)} of ${whole(workers.length)}` : whole(workers.length));
   patch(byId('workers'), [orderingHead(columns), element('tbody', {},
-    rows.slice(0, ROWS).map((worker) => row(columns, worker, worker.isSlow ? 'warning' : troubleOf(worker))),
+    rows.slice(0, ROWS).flatMap((worker) => [row(columns, worker, worker.isSlow ? 'warning' : troubleOf(worker)),
+      ...ranksOf(worker).map((rank) => row(columns, rank, `rank ${troubleOf(rank)}`))]),
     rest > 0 && remark(columns, `${whole(rest)} more; find them with the filter or another order.`),
     rows.length === 0 && remark(columns, workers.length > 0 ? 'No worker matches the filter.' : 'No workers.'))]);
 }
 
 export function showWorkers({ groups }) {
-  workers = groups.flatMap((group) => group.workers.map((worker) => {
+  workers = groups.flatMap((group) => group.workers.map(withFault).map((worker) => {
     const isSlow = group.saturation?.cause === 'slow_worker' && group.saturation.worker === worker.url;
     const { url, state, reason = '' } = worker;
     const text = `${url} ${state} ${reason} ${group.model} ${group.pool}`.toLowerCase();
@@ -149,6 +163,8 @@ byId('selection').addEventListener('input', draw);
 byId('workers').addEventListener('click', ({ target: { dataset } }) => {
   if (dataset.order) {
     order = { title: dataset.order, sign: dataset.order === order.title ? -order.sign : 1 };
+  } else if (dataset.ranks) {
+    if (!unfolded.delete(dataset.ranks)) unfolded.add(dataset.ranks);
   } else if (dataset.state) {
     byId('filter-state').value = dataset.state;
     byId('filter-state').focus();
