@@ -143,8 +143,9 @@ static void a_node_without_a_route_to_an_engine_is_named_by_every_node(void)
     start_three(ARGS("--health-check-interval-secs", "1", "--health-check-timeout-secs", "1"));
     CU_ASSERT_EQUAL(ask("10.77.0.1", "workers", "--all-nodes"), 0);
     gv_lan_run(&cluster.lan, 1, "iptables -A OUTPUT -p tcp --dport 9001 -j DROP");
-    GV_AWAIT(ask("10.77.0.2", "status", NULL) == 1 && said(" is not ready on node-b; "));
-    CU_ASSERT_TRUE(said("Check the route, the firewall"));
+    /* The route is blamed from the next health check that passes at another node. */
+    GV_AWAIT(ask("10.77.0.2", "status", NULL) == 1 && said("Check the route, the firewall"));
+    CU_ASSERT_TRUE(said(" is not ready on node-b; "));
     CU_ASSERT_EQUAL(ask("10.77.0.1", "status", NULL), 0);
     CU_ASSERT_TRUE(said(" is not ready on node-b; ") && said("Check the route, the firewall"));
     CU_ASSERT_TRUE(said("fail on 1 of 3 nodes (node-b)"));
