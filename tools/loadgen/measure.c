@@ -19,6 +19,7 @@
 #define GOLDEN_RATIO    UINT64_C(0x9E3779B97F4A7C15) /* spreads numbers over all digits */
 #define MARK_DIGITS     16
 #define TIMER_MIN_NS    20000
+#define PATIENCE_S      60 /* for the first response */
 
 struct connection {
     struct client client;
@@ -47,7 +48,8 @@ static const struct flag flags[] = {
     {"--connections N", "(32)", .u32 = &options.connections, .min = 1, .max = CONNECTIONS_MAX},
     {"--rate R", "requests a second (as many as are answered)", .real = &options.rate, .max = 1e9},
     {"--warm-up S", "seconds that do not count (0.5)", .real = &options.warm_up_s, .max = 1e9},
-    {"--seconds S", "that count (3)", .real = &options.seconds, .max = 1e9},
+    {"--seconds S", "that count, or more until a response comes (3)", .real = &options.seconds,
+     .max = 1e9},
     {"--requests N", "end sooner when so many are answered", .u64 = &options.requests},
     {"--body-bytes B", "(2048)", .u32 = &options.body_bytes, .min = BODY_MIN,
      .max = SCRIPT_BODY_MAX},
@@ -185,6 +187,13 @@ static void run_for(double seconds, uint64_t requests)
     }
 }
 
+/* Streams are measured by their events, and a failure is a result too. */
+static bool lacks_result(void)
+{
+    return (options.events > 0 ? event_count : request_count) == 0 && failed_count == 0 &&
+           request_count < options.requests;
+}
+
 static void start(void)
 {
     static const struct client_events events = {request, on_body, on_end};
@@ -234,6 +243,10 @@ int measure_main(char **argv)
     uint64_t began_ns = clock_ns();
     double cpu_s = router.pid != 0 ? router_cpu_s() : 0;
     run_for(options.seconds, options.requests);
+    /* On a busy machine a short run may end before the proxy has had its turn. */
+    while (lacks_result() && seconds_since(began_ns) < PATIENCE_S) {
+        run_for(0.1, options.requests);
+    }
     cpu_s = router.pid != 0 ? router_cpu_s() - cpu_s : 0;
     double seconds = seconds_since(began_ns);
     rss_kb = router.pid != 0 ? router_rss_kb() - rss_kb : 0;
