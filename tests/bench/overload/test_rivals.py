@@ -3,6 +3,7 @@
 import asyncio
 import json
 import re
+import selectors
 import unittest
 from dataclasses import replace
 from functools import partial
@@ -76,7 +77,24 @@ class Policies(unittest.TestCase):
         self.assertIn('"parameters": {}', text)
 
 
+class SkippingSelector(selectors.DefaultSelector):
+    """Its time passes only while no socket is ready, so a run has the same turns on a machine of any speed."""
+
+    now = 1000.0
+
+    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        ready = super().select(None if timeout is None else min(timeout, 0.001))
+        if not ready:
+            self.now += timeout or 0
+        return ready
+
+
 class SkewedTenants(unittest.IsolatedAsyncioTestCase):
+    def loop_factory(self) -> asyncio.AbstractEventLoop:
+        selector = SkippingSelector()
+        self.enterContext(mock.patch("time.monotonic", lambda: selector.now))
+        return asyncio.SelectorEventLoop(selector)
+
     async def asyncSetUp(self) -> None:
         """Plays against three stand-ins for routers, and notes the router, tenant and program of each request."""
         self.seen: list[tuple[int, str, dict[str, object]]] = []
@@ -102,7 +120,7 @@ class SkewedTenants(unittest.IsolatedAsyncioTestCase):
             servers[0].close()
 
         routers = Routers([], program={"hint": 6}, programs=[mock.Mock(send=kill)])
-        stage = mock.Mock(point=mock.Mock(load=12, seed=1), setting=mock.Mock(seconds=2), routers=routers)
+        stage = mock.Mock(point=mock.Mock(load=12, seed=1), setting=mock.Mock(seconds=0.4), routers=routers)
         workload, client = Skewed("", QUICK), Client([each.sockets[0].getsockname()[1] for each in servers])
         self.figures = await workload._measure(stage, workload.players(stage, client, Writer()))
 
