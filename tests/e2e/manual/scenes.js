@@ -73,12 +73,13 @@ const FAULTS = {
   async 'no-cache'(stage) {
     await stage.startEngines(1, ...DEMO_ENGINE, '--capacity-tokens', '0');
     const [node] = await stage.startNodes(1);
-    let prompts = 0;
-    await until('the verdict', async () => {
-      const content = `${prompts++} vine `.repeat(400);
-      for (let i = 0; i < 8; i++) await chat(node, { content });
-      return (await read(node, 'workers')).workers.some((worker) => worker.prefix_caching === false);
-    });
+    // The verdict takes about six prompts, however long a busy machine needs for them.
+    for (let prompts = 0; ; prompts++) {
+      const [worker] = (await read(node, 'workers')).workers;
+      if (worker.prefix_caching === false) break;
+      assert.ok(prompts < 100, `prefix caching is not found to be off: ${JSON.stringify(worker)}`);
+      for (let i = 0; i < 8; i++) await chat(node, { content: `${prompts} vine `.repeat(400) });
+    }
     const [engine] = await stage.startEngines(1, ...DEMO_ENGINE);
     await addWorker(node, engine);
     await until('its cache is known', async () =>
